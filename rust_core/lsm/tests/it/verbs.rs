@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use phantom_base::Lsn;
+use phantom_base::{Lsn, Random, SeededRandom};
 use phantom_log::{Entry, Level, Record, Stream};
 use phantom_lsm::{
     Batch, Cached, Durability, Engine, EngineOptions, Error, Keyspace, KeyspaceOptions, Sight,
@@ -330,4 +330,33 @@ fn keys_part_a_span_into_pieces_of_like_size() {
         assert!((100..900).contains(&(piece[1] - piece[0])), "{ends:?}");
     }
     assert_eq!(engine.keys_between(PLAIN, (&[9; 4], &[10; 4]), PIECES).unwrap().len(), 0);
+}
+
+#[test]
+fn old_tombstones_go_down_to_what_they_hide_though_no_level_is_full() {
+    const VERSIONS: Keyspace = Keyspace(11);
+    let engine = open(&SimFs::new(1), tiny()).unwrap();
+    let settle = |batch: &Batch| {
+        engine.write(batch.bytes(), Durability::Disk).unwrap();
+        engine.flush().unwrap();
+        std::iter::from_fn(|| engine.next_job()).for_each(|job| job.run().unwrap());
+    };
+    let mut random = SeededRandom::new(1);
+    let mut deletes = Batch::new();
+    for key in 0..100 {
+        let value: Vec<u8> = (0..500).map(|_| random.below(256) as u8).collect();
+        settle(Batch::new().put_at(VERSIONS, &[key], 1, &value));
+        deletes.delete_at(VERSIONS, &[key], 9);
+    }
+    settle(&deletes);
+    let collect = |below| {
+        // Tables lie across the border of the two spans.
+        for (start, end) in [(None, Some(&[50][..])), (Some(&[50][..]), None)] {
+            engine.set_gc(VERSIONS, Span { start, end }, below, Arc::default()).unwrap();
+        }
+        std::iter::from_fn(|| engine.next_job()).for_each(|job| job.run().unwrap());
+        engine.stats().table_bytes
+    };
+    assert!(collect(8) > 50_000, "somebody may still read them");
+    assert_eq!(collect(9), 0);
 }
