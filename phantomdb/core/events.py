@@ -50,7 +50,7 @@ class MemberTooFarBehind:
 
 @dataclass(frozen=True, slots=True)
 class DiskChanged:
-    """The disk has changed its `room`: `enough`, `short` or `none`; sizes in bytes."""
+    """The disk has changed its `room`: `enough`, `short`, `scarce` or `none`; sizes in bytes."""
 
     room: str
     free: int

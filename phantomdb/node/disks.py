@@ -31,6 +31,8 @@ class DiskLog:
             logger.info("the disk has room again: %s; writes are taken", sizes)
         elif disk.room == "short":
             logger.warning("the disk is full: %s; reads go on, writes where others lead", sizes)
+        elif disk.room == "scarce":
+            logger.error("half of the disk's reserve is used: %s; it takes no deletes", sizes)
         else:
             logger.error("the disk is almost used up: %s; nothing new is kept here", sizes)
 

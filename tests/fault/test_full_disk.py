@@ -23,6 +23,7 @@ from kit.cluster import (
 from kit.disks import SmallDisk, small_disks
 from kit.gauges import metric
 from kit.ledger import TRANSIENT, Clients, Ledger, check, prepare
+from kit.steady import settled
 
 from phantomdb.client import view
 from phantomdb.client.processes import Cluster, NodeProcess
@@ -231,3 +232,29 @@ def test_a_node_lives_on_a_disk_full_to_the_last_block_in_what_its_log_has_reser
         wait_ready(full)
         wait_caught_up(cluster, full)
         check(cluster, ledger)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+def test_rows_and_tables_can_be_removed_while_all_disks_are_full(tmp_path: Path) -> None:
+    with disks_and_cluster(tmp_path) as (disks, cluster), session(cluster.nodes[0]) as db:
+
+        def run(sql: str) -> None:
+            settled(lambda: db.execute(sql))
+
+        run("CREATE TABLE logs (k int PRIMARY KEY, v int UNIQUE)")
+        run("INSERT INTO logs SELECT n, n FROM generate_series(1, 100000) n")
+        for disk in disks.values():
+            disk.fill(leave=SHORT)
+        for node in cluster.nodes:
+            wait_for_state(cluster, node, "degraded")
+        with pytest.raises(psycopg.errors.DiskFull):
+            run("INSERT INTO logs VALUES (0, 0)")
+        for sql, left in (
+            ("DELETE FROM logs WHERE k = 1", 99_999),
+            ("DELETE FROM logs WHERE k > 10", 9),  # More than one entry holds.
+            ("TRUNCATE logs", 0),
+        ):
+            run(sql)
+            assert settled(lambda: db.execute("SELECT count(*) FROM logs").fetchone()) == (left,)
+        run("DROP TABLE logs")

@@ -190,13 +190,14 @@ pub fn encode_event(event: &Event) -> Vec<u8> {
     bytes
 }
 
-/// Writes [`disk_room`, `enough` | `short` | `none`, free, total, reserve], sizes in bytes.
+/// Writes [`disk_room`, `enough` | `short` | `scarce` | `none`, free, total, reserve], sizes in bytes.
 pub fn encode_disk(disk: &DiskReport) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
     let room = match disk.room {
         Room::Enough => "enough",
         Room::Short => "short",
+        Room::Scarce => "scarce",
         Room::None => "none",
     };
     let mut write = || -> Written {

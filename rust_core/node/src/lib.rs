@@ -23,6 +23,7 @@
 /// 128  databases beside the first, whose schemas have its number behind their names
 /// 256  statements that find out what is in a table
 /// 512  writes for the leader of one term alone, and the question whether one has committed
+/// 1024 answers to heartbeats that tell of a full disk which still takes what makes room
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -33,7 +34,8 @@ pub const FEATURES: u64 = 1
     | OUTCOMES
     | DATABASES
     | ANALYSES
-    | TERMS;
+    | TERMS
+    | REMOVALS;
 
 /// The second of them.
 const SUMS: u64 = 2;
@@ -53,6 +55,8 @@ const DATABASES: u64 = 128;
 const ANALYSES: u64 = 256;
 /// The tenth.
 const TERMS: u64 = 512;
+/// The eleventh.
+const REMOVALS: u64 = 1024;
 
 mod catalog;
 pub mod claim;

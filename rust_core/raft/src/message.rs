@@ -6,7 +6,7 @@
 
 use phantom_base::{GroupId, LogIndex, ReplicaId, Term, Timestamp};
 
-use crate::{Entry, Position, Promise};
+use crate::{Entry, Position, Promise, Room};
 
 /// One thing to tell a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -188,9 +188,9 @@ pub struct Line {
 /// The answer to a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeartbeatAnswer {
-    /// Whether the answerer's disk is under its reserve: it is sent entries only where a majority
-    /// cannot do without.
-    pub short_of_room: bool,
+    /// What the answerer's disk has room for. Under its reserve it is sent entries only where a majority
+    /// cannot do without. Less than `Scarce` is not told, and `Short` only beside a sum.
+    pub room: Room,
     /// The sum of all that the answerer follows the other in, if it was told one.
     pub follows: Option<u64>,
     /// A line for each of the heartbeat's of which the answerer has a replica.

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use phantom_base::{LogIndex, Nanos};
 
-use crate::{Limits, Member};
+use crate::{Limits, Member, Room};
 
 /// A probe whose answer did not come is repeated after so many heartbeats.
 const PROBE_AGAIN_BEATS: u64 = 2;
@@ -92,8 +92,8 @@ pub struct Progress {
     pub applied: LogIndex,
     /// It knows that all members hold entries up to here.
     pub all_have: LogIndex,
-    /// Whether its disk is under its reserve, as it said last in this term; unknown until it has.
-    pub short_of_room: Option<bool>,
+    /// What its disk has room for, as it said last in this term; unknown until it has.
+    pub room: Option<Room>,
     /// The newest commit index that it was told, unless the message was lost.
     pub commit_told: LogIndex,
 }
@@ -111,20 +111,20 @@ impl Progress {
             epoch: 0,
             applied: LogIndex(0),
             all_have: LogIndex(0),
-            short_of_room: None,
+            room: None,
             commit_told: LogIndex(0),
         }
     }
 
     /// Whether its disk is known to be under its reserve.
     pub fn is_short_of_room(&self) -> bool {
-        self.short_of_room == Some(true)
+        self.room.is_some_and(|room| room < Room::Enough)
     }
 
     /// Whether it has applied everything up to the end of the log, and has told all that it has to tell.
     pub fn misses_nothing(&self, last: LogIndex) -> bool {
         let is_in_step = matches!(&self.state, State::Replicate(window) if window.last().is_none());
-        is_in_step && self.applied >= last && self.short_of_room.is_some()
+        is_in_step && self.applied >= last && self.room.is_some()
     }
 
     /// Whether an append may leave now.

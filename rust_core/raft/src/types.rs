@@ -154,7 +154,9 @@ impl Default for Limits {
 pub enum Room {
     /// Almost none: no entry of a group that spares full members is taken, nor acknowledged.
     None,
-    /// Under the reserve: nothing is proposed, leaders are told, and another member should lead.
+    /// What is left of the reserve is the node's own: nothing is proposed.
+    Scarce,
+    /// Under the reserve: only what makes room is proposed, and another member should lead.
     Short,
     /// For all that comes.
     #[default]

@@ -6,7 +6,7 @@
 //! heartbeat  kind u8 | incarnation u32 [| sum u64]
 //!            | count u32 of (gid | from | to | term | commit | all_have)
 //! answer     kind u8 [| sum u64] | count u32 of (gid | from | to | term | applied [| epoch u64
-//!            [| all_have]]); its kind tells whether the answerer is short of room, and whether there
+//!            [| all_have]]); its kind tells how much room the answerer has, and whether there
 //!            are epochs or, to a heartbeat with a sum, a sum, epochs and all_have
 //! support    kind u8 | epoch u64 | until u64
 //! ```
@@ -21,7 +21,7 @@ use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{GroupId, LogIndex, ReplicaId, Term, Timestamp};
 
 use crate::{Body, Entry, Heartbeat, HeartbeatAnswer, Line, LineAnswer, Message, Parcel, Parting};
-use crate::{Position, Promise};
+use crate::{Position, Promise, Room};
 
 /// Bytes of a peer that are no parcel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,14 +48,15 @@ pub enum MalformedParcel {
 
 const HEARTBEAT: u8 = 32;
 const HEARTBEAT_ANSWER: u8 = 33;
-const HEARTBEAT_ANSWER_SHORT: u8 = 34;
+const HEARTBEAT_ANSWER_SCARCE: u8 = 34;
 const PROMISING_ANSWER: u8 = 35;
-const PROMISING_ANSWER_SHORT: u8 = 36;
+const PROMISING_ANSWER_SCARCE: u8 = 36;
 const SUPPORT_ASKED: u8 = 37;
 const SUPPORT_GIVEN: u8 = 38;
 const HEARTBEAT_WITH_SUM: u8 = 39;
 const ANSWER_WITH_SUM: u8 = 40;
-const ANSWER_WITH_SUM_SHORT: u8 = 41;
+const ANSWER_WITH_SUM_SCARCE: u8 = 41;
+const ANSWER_WITH_SUM_SHORT: u8 = 42;
 
 const FAREWELL: u8 = 9;
 const HANDOVER: u8 = 15;
@@ -155,13 +156,14 @@ pub fn encode_parcel(parcel: &Parcel, out: &mut Vec<u8>) {
         }
         Parcel::HeartbeatAnswer(answer) => {
             let (has_sum, promises) = (answer.follows.is_some(), answer.promises());
-            out.push(match (has_sum, promises, answer.short_of_room) {
-                (true, _, false) => ANSWER_WITH_SUM,
-                (true, _, true) => ANSWER_WITH_SUM_SHORT,
-                (false, false, false) => HEARTBEAT_ANSWER,
-                (false, false, true) => HEARTBEAT_ANSWER_SHORT,
-                (false, true, false) => PROMISING_ANSWER,
-                (false, true, true) => PROMISING_ANSWER_SHORT,
+            out.push(match (has_sum, promises, answer.room) {
+                (true, _, Room::Enough) => ANSWER_WITH_SUM,
+                (true, _, Room::Short) => ANSWER_WITH_SUM_SHORT,
+                (true, _, _) => ANSWER_WITH_SUM_SCARCE,
+                (false, false, Room::Enough) => HEARTBEAT_ANSWER,
+                (false, false, _) => HEARTBEAT_ANSWER_SCARCE,
+                (false, true, Room::Enough) => PROMISING_ANSWER,
+                (false, true, _) => PROMISING_ANSWER_SCARCE,
             });
             answer.follows.into_iter().for_each(|sum| put_u64(out, sum));
             put_count(out, answer.lines.len());
@@ -282,7 +284,7 @@ pub fn decode_parcel(reader: &mut Reader<'_>) -> Result<Parcel, MalformedParcel>
             })?;
             Ok(Parcel::Heartbeat(Heartbeat { incarnation, led, lines }))
         }
-        HEARTBEAT_ANSWER..=PROMISING_ANSWER_SHORT | ANSWER_WITH_SUM | ANSWER_WITH_SUM_SHORT => {
+        HEARTBEAT_ANSWER..=PROMISING_ANSWER_SCARCE | ANSWER_WITH_SUM..=ANSWER_WITH_SUM_SHORT => {
             decode_answer(kind, reader)
         }
         SUPPORT_ASKED => Ok(Parcel::SupportAsked(promise(reader)?)),
@@ -296,8 +298,11 @@ pub fn decode_parcel(reader: &mut Reader<'_>) -> Result<Parcel, MalformedParcel>
 }
 
 fn decode_answer(kind: u8, reader: &mut Reader<'_>) -> Result<Parcel, MalformedParcel> {
-    let short = [HEARTBEAT_ANSWER_SHORT, PROMISING_ANSWER_SHORT, ANSWER_WITH_SUM_SHORT];
-    let short_of_room = short.contains(&kind);
+    let room = match kind {
+        HEARTBEAT_ANSWER | PROMISING_ANSWER | ANSWER_WITH_SUM => Room::Enough,
+        ANSWER_WITH_SUM_SHORT => Room::Short,
+        _ => Room::Scarce,
+    };
     let has_sum = kind >= ANSWER_WITH_SUM;
     let follows = has_sum.then(|| reader.u64()).transpose()?;
     let lines = repeat(reader, |r| {
@@ -307,7 +312,7 @@ fn decode_answer(kind: u8, reader: &mut Reader<'_>) -> Result<Parcel, MalformedP
         let all_have = if has_sum { index(r)? } else { LogIndex(0) };
         Ok(LineAnswer { gid, from, to, term, applied, epoch, all_have })
     })?;
-    Ok(Parcel::HeartbeatAnswer(HeartbeatAnswer { short_of_room, follows, lines }))
+    Ok(Parcel::HeartbeatAnswer(HeartbeatAnswer { room, follows, lines }))
 }
 
 /// `sent_in` is the sender's term.
@@ -454,14 +459,18 @@ mod tests {
             let lines = vec![line, line];
             parcels.push(Parcel::Heartbeat(Heartbeat { incarnation: 6, led, lines }));
         }
-        for (short_of_room, epoch) in [(false, 0), (true, 0), (false, 7), (true, 7)] {
+        for (room, epoch) in
+            [(Room::Enough, 0), (Room::Scarce, 0), (Room::Enough, 7), (Room::Scarce, 7)]
+        {
             for follows in [None, Some(1 << 50)] {
                 let all_have = LogIndex(follows.map_or(0, |_| 6));
                 let line = LineAnswer { gid, from, to, term, applied, epoch, all_have };
-                let answer = HeartbeatAnswer { short_of_room, follows, lines: vec![line] };
+                let answer = HeartbeatAnswer { room, follows, lines: vec![line] };
                 parcels.push(Parcel::HeartbeatAnswer(answer));
             }
         }
+        let short = HeartbeatAnswer { room: Room::Short, follows: Some(1), lines: Vec::new() };
+        parcels.push(Parcel::HeartbeatAnswer(short));
         let promise = Promise { epoch: 1 << 32, until: Timestamp(1 << 40) };
         parcels.extend([Parcel::SupportAsked(promise), Parcel::SupportGiven(promise)]);
         parcels

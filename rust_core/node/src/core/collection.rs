@@ -57,6 +57,10 @@ impl NodeCore {
             return;
         }
         self.collection.next = now + self.collection.keep_ns / MOVES;
+        if self.replication.disk().is_short() {
+            // Deletes make room once they are in tables, and nothing else fills the memtable now.
+            self.replication.flush();
+        }
         if !self.has_looked() {
             return;
         }

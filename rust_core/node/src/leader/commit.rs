@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Timestamp, mutant, sqlstate};
 use phantom_lsm::{Batch, Keyspace};
-use phantom_mvcc::key::{DATA, value_of};
+use phantom_mvcc::key::{DATA, RelationId, value_of};
 use phantom_mvcc::{COVERED, Fate, Own, intents};
 use phantom_raft::Outcome;
-use phantom_sql::catalog::Table;
+use phantom_sql::catalog::{FIRST_USER_OID, Table};
 use phantom_sql::execute::{RowWrite, Seen, StoredRow, concurrent_update};
 
 use super::active::{Answer, Job, Stage};
@@ -32,6 +32,12 @@ impl<'a> Put<'a> {
     pub fn of(write: &'a RowWrite) -> Self {
         let row = write.row.as_deref().map(Cow::Borrowed);
         Self { key: whole_key(write), row }
+    }
+
+    /// Whether it deletes, or writes to the catalog as DROP and TRUNCATE do.
+    fn adds_no_row(&self) -> bool {
+        let is_systems = |(relation, _): (RelationId, _)| relation.number < FIRST_USER_OID;
+        self.row.is_none() || RelationId::parse(&self.key).is_some_and(is_systems)
     }
 }
 
@@ -121,11 +127,12 @@ impl GroupLeader {
             }
         };
         let bound = bound_to(tables);
-        let entry = if is_wide {
+        let mut entry = if is_wide {
             NewEntry::intents(active.scope.txn, &bound, write)
         } else {
             NewEntry::batch(active.scope.txn, &bound, write)
         };
+        entry.is_removal = puts.iter().all(Put::adds_no_row);
         let bytes = entry.body_bytes();
         let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {

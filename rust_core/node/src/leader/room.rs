@@ -58,7 +58,7 @@ fn disk_full(group: GroupId, target: &str, room: &NoRoom) -> Error {
     let names = room.full.join(", ");
     Error::new(sqlstate::DISK_FULL, message)
         .with_detail(format!("Full disks of group {}: {names}. Nothing was done.", group.0))
-        .with_hint("Free space on them, or enlarge them: writes then go on by themselves.")
+        .with_hint("Delete rows, drop tables, or give the disks more space: writes then go on by themselves.")
 }
 
 /// A size for people.

@@ -107,12 +107,14 @@ pub struct NewEntry {
     pub kind: EntryKind,
     /// All of it.
     pub bytes: Arc<[u8]>,
+    /// Whether it adds no row to a table, so that a full disk takes it into its reserve.
+    pub is_removal: bool,
 }
 
 impl NewEntry {
     /// One that does nothing.
     pub fn noop() -> Self {
-        Self { kind: EntryKind::Noop, bytes: header(EntryKind::Noop, 0).into() }
+        Self { kind: EntryKind::Noop, bytes: header(EntryKind::Noop, 0).into(), is_removal: false }
     }
 
     /// The writes of a transaction, bound to tables; `write` packs them where they stay.
@@ -141,7 +143,7 @@ impl NewEntry {
         }
         let mut ops = Batch::behind(head);
         write(&mut ops);
-        Self { kind, bytes: ops.into_bytes().into() }
+        Self { kind, bytes: ops.into_bytes().into(), is_removal: false }
     }
 
     /// The size of what it says, in bytes.

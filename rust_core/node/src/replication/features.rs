@@ -47,6 +47,7 @@ impl Replication {
         if self.features.insert(peer, features) == Some(features) {
             return;
         }
+        self.tell_room();
         let bytes = encode(&self.features);
         // A log that takes nothing any more ends the node by itself.
         let _ = self.log.push(&[Record::Node { slot: node_slot::FEATURES, bytes: &bytes }]);

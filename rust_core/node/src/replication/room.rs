@@ -2,8 +2,9 @@
 //!
 //! A part of the disk is a *reserve* for flushes, compactions, terms and votes. A worker asks how
 //! much is free, four times a second and whenever the log has grown by a part of the reserve; no
-//! write waits for the answer. Under the reserve (`Short`) groups propose nothing and other nodes
-//! are told; under a quarter of it (`None`) entries of leaders are not taken either. Both end with
+//! write waits for the answer. Under the reserve (`Short`) groups propose only what makes room, and
+//! other nodes are told; under half of it (`Scarce`) they propose nothing, and under a quarter (`None`)
+//! entries of leaders are not taken either. All end with
 //! an eighth of the reserve more than they began with, so that one file that comes and goes does
 //! not make a node waver.
 //!
@@ -20,12 +21,15 @@ use phantom_raft::Room;
 use phantom_vfs::{Space, Vfs};
 
 use super::Replication;
+use crate::REMOVALS;
 use crate::runtime::{Mailbox, Pool, Runtime};
 
 /// Between two looks.
 const LOOK_EVERY_NS: Nanos = 250_000_000;
 /// The log may grow by this part of the reserve between two looks.
 const LOOK_PART: u64 = 64;
+/// Under this part of the reserve not even deletes are proposed.
+const SCARCE_PART: u64 = 2;
 /// Under this part of the reserve no entry is taken.
 const NONE_PART: u64 = 4;
 /// So much of the reserve more must be free again before a state ends.
@@ -61,6 +65,8 @@ impl DiskReport {
         let margin = |is_in: bool| if is_in { reserve / MARGIN_PART } else { 0 };
         let room = if free < reserve / NONE_PART + margin(self.room == Room::None) {
             Room::None
+        } else if free < reserve / SCARCE_PART + margin(self.room <= Room::Scarce) {
+            Room::Scarce
         } else if free < reserve + margin(self.is_short()) {
             Room::Short
         } else {
@@ -183,14 +189,27 @@ impl Replication {
     /// Tells everybody; a full disk gets back what flushed memtables and released entries hold.
     pub(super) fn room_changed(&mut self) {
         let report = self.disk();
-        self.machine.set_room(report.room);
+        self.tell_room();
         self.pending.disk = Some(report);
         if report.is_short() {
-            self.engine.freeze();
-            self.engine_worker.ring();
+            self.flush();
         } else {
             self.watch.leaving.clear();
         }
+    }
+
+    /// Tells the groups. Beside a release that knows one kind of full disk alone, it is that kind.
+    pub(super) fn tell_room(&mut self) {
+        self.machine.set_room(match self.disk().room {
+            Room::Short if self.named_by_all() & REMOVALS == 0 => Room::Scarce,
+            room => room,
+        });
+    }
+
+    /// Has the memtable written to a table, however little it holds.
+    pub fn flush(&self) {
+        self.engine.freeze();
+        self.engine_worker.ring();
     }
 
     fn hand_over(&mut self, now: Nanos) {
@@ -228,10 +247,14 @@ mod tests {
             (255, Room::Short),
             (287, Room::Short),
             (288, Room::Enough),
-            (64, Room::Short),
+            (128, Room::Short),
+            (127, Room::Scarce),
+            (159, Room::Scarce),
+            (160, Room::Short),
+            (64, Room::Scarce),
             (63, Room::None),
             (95, Room::None),
-            (96, Room::Short),
+            (96, Room::Scarce),
             (10, Room::None),
             (287, Room::Short),
             (10, Room::None),

@@ -23,6 +23,10 @@ impl Replication {
         self.refuse_while_starting()?;
         refuse_unnamed(entry.kind.needs(), self.named_by_all())?;
         let now = self.clock.monotonic_ns();
+        // A full leader that has an heir must come to rest.
+        if entry.is_removal && !(self.disk().is_short() && self.is_leaving(gid)) {
+            return Ok(self.machine.propose_removal(now, gid, entry.bytes, token)?);
+        }
         Ok(self.machine.propose(now, gid, entry.bytes, token)?)
     }
 

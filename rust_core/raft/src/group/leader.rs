@@ -8,7 +8,9 @@ use phantom_base::{LogIndex, Nanos, NodeId, ReplicaId, Timestamp, mark, mutant};
 use super::{Context, Group, Role};
 use crate::progress::{Progress, State};
 use crate::quorum;
-use crate::{Body, Entries, Entry, Event, Line, LineAnswer, LostWhy, Position, Refused, Token};
+use crate::{
+    Body, Entries, Entry, Event, Line, LineAnswer, LostWhy, Position, Refused, Room, Token,
+};
 
 /// What only a leader knows.
 #[derive(Debug)]
@@ -81,6 +83,7 @@ impl Group {
     pub fn propose(
         &mut self,
         data: Arc<[u8]>,
+        makes_room: bool,
         token: Token,
         cx: &mut Context<'_>,
     ) -> Result<LogIndex, Refused> {
@@ -92,7 +95,7 @@ impl Group {
         if bytes > cx.limits.entry_bytes_max {
             return Err(Refused::TooLarge { bytes });
         }
-        if !self.has_room(cx) {
+        if !(self.has_room(cx) || makes_room && self.has_reserve(cx)) {
             return Err(Refused::DiskFull);
         }
         // One entry may always be in flight, or one above the bound could never be proposed.
@@ -297,7 +300,7 @@ impl Group {
         &mut self,
         from: NodeId,
         line: &LineAnswer,
-        short_of_room: bool,
+        room: Room,
         cx: &mut Context<'_>,
     ) {
         let stranger = self.member_of(line.from).is_none_or(|member| member.node != from);
@@ -317,19 +320,19 @@ impl Group {
         follower.applied = follower.applied.max(line.applied);
         follower.all_have = follower.all_have.max(line.all_have);
         follower.epoch = follower.epoch.max(line.epoch);
-        follower.short_of_room = Some(short_of_room);
+        follower.room = Some(room);
         follower.suspect_loss(cx.now, cx.limits);
         leader.unsent = true;
     }
 
     /// The node of a follower has heard of all that is led here with its replicas; whether what it says
     /// of its disk is news.
-    pub fn hear_follower(&mut self, now: Nanos, node: NodeId, short_of_room: bool) -> bool {
+    pub fn hear_follower(&mut self, now: Nanos, node: NodeId, room: Room) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let mut followers = leader.followers.iter_mut();
         let Some(follower) = followers.find(|f| f.member.node == node) else { return false };
         follower.heard_at = now;
-        let is_news = follower.short_of_room.replace(short_of_room) != Some(short_of_room);
+        let is_news = follower.room.replace(room) != Some(room);
         leader.unsent |= is_news;
         is_news
     }

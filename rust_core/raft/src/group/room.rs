@@ -2,7 +2,7 @@
 //!
 //! A member whose disk is under its reserve says so with each heartbeat's answer. It is *spared*,
 //! sent no entries, while a majority that is heard has room; it catches up from the log later. Without
-//! such a majority nothing is proposed, and what is in the log already goes to all members: the
+//! such a majority only what makes room is proposed, and what is in the log goes to all members: the
 //! reserve is large enough for it, and the first entry of a term must commit before anybody reads.
 
 use phantom_base::Nanos;
@@ -33,7 +33,7 @@ impl Group {
     /// Whether this leader is too new to say whose disks are full: a member that is there has not
     /// told in this term. It lasts for a round trip, or an election timeout if the member is silent.
     pub fn awaits_room(&self, cx: &Context<'_>) -> bool {
-        self.heard_of(cx).any(|f| f.short_of_room.is_none())
+        self.heard_of(cx).any(|f| f.room.is_none())
     }
 
     /// Whether entries commit without any member that is short of room. The leader's own log counts:
@@ -48,6 +48,18 @@ impl Group {
         let Role::Leader(leader) = &self.role else { return true };
         let any_is_short = leader.followers.iter().any(Progress::is_short_of_room);
         cx.room == Room::Enough && (!any_is_short || self.can_spare_the_short(cx))
+    }
+
+    /// Whether what makes room may be proposed: it fits into the reserve here, and into those of a majority.
+    /// A member that was spared does not count, for what it has missed would have to fit too.
+    pub(super) fn has_reserve(&self, cx: &Context<'_>) -> bool {
+        let takes_it = |f: &&Progress| match f.room {
+            Some(Room::Enough) => true,
+            Some(Room::Short) => f.matched >= self.commit,
+            Some(Room::Scarce | Room::None) | None => false,
+        };
+        let takers = 1 + self.heard_of(cx).filter(takes_it).count();
+        cx.room >= Room::Short && takers >= majority(self.members.len())
     }
 
     /// Asks a member that is short of room where it stands, so that it learns what is committed of

@@ -93,8 +93,11 @@ impl Machine {
         believed?;
         let follows = beat.led.map(|led| self.follow_all(now, from, led));
         if !lines.is_empty() || follows.is_some() {
-            let short_of_room = self.room != Room::Enough;
-            let answer = HeartbeatAnswer { short_of_room, follows, lines };
+            let room = match (self.room, follows) {
+                (Room::None, _) | (Room::Short, None) => Room::Scarce,
+                (room, _) => room,
+            };
+            let answer = HeartbeatAnswer { room, follows, lines };
             self.out.messages.push((from, Parcel::HeartbeatAnswer(answer)));
         }
         Ok(())
@@ -124,7 +127,7 @@ impl Machine {
         let (mut cx, groups) = self.split(now);
         for line in &answer.lines {
             if let Some(group) = groups.get_mut(&line.gid) {
-                group.on_line_answer(from, line, answer.short_of_room, &mut cx);
+                group.on_line_answer(from, line, answer.room, &mut cx);
             }
         }
         self.touched.extend(answer.lines.iter().map(|line| line.gid));
@@ -135,7 +138,7 @@ impl Machine {
             return;
         }
         for (gid, group) in &mut self.groups {
-            if group.hear_follower(now, from, answer.short_of_room) {
+            if group.hear_follower(now, from, answer.room) {
                 self.touched.insert(*gid);
             }
         }

@@ -212,7 +212,18 @@ impl Machine {
         data: impl Into<Arc<[u8]>>,
         token: Token,
     ) -> Result<LogIndex, Refused> {
-        self.with(now, gid, |group, cx| group.propose(data.into(), token, cx))
+        self.with(now, gid, |group, cx| group.propose(data.into(), false, token, cx))
+    }
+
+    /// The same for an entry that makes room: disks that are `Room::Short` take it too.
+    pub fn propose_removal(
+        &mut self,
+        now: Nanos,
+        gid: GroupId,
+        data: impl Into<Arc<[u8]>>,
+        token: Token,
+    ) -> Result<LogIndex, Refused> {
+        self.with(now, gid, |group, cx| group.propose(data.into(), true, token, cx))
     }
 
     /// Asks for a read barrier; `token` comes back in `Ready::barriers`.

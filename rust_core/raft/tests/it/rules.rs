@@ -5,7 +5,7 @@ use phantom_base::{
 };
 use phantom_raft::{
     BarrierOutcome, Body, Entry, Event, Identity, Limits, Machine, Member, Message, Outcome,
-    Parcel, Position, Refused, Restored, RoleName, SupportState,
+    Parcel, Position, Refused, Restored, RoleName, Room, SupportState,
 };
 
 use crate::cluster::{Cluster, FakeLog, GROUP};
@@ -254,5 +254,34 @@ fn all_groups_share_one_heartbeat_to_a_peer() {
     for gid in (1..=GROUPS).map(GroupId) {
         let status = machines[1].status(gid).expect("a group");
         assert_eq!((status.role, status.leader), (RoleName::Follower, NodeId(1)));
+    }
+}
+
+#[test]
+fn a_removal_is_proposed_where_a_majority_that_misses_nothing_has_its_reserve() {
+    use Room::{Enough, None, Scarce, Short};
+    let fill = |cluster: &mut Cluster, rooms: [Room; 3]| {
+        (1..=3).zip(rooms).for_each(|(n, room)| cluster.machine(n).set_room(room));
+        cluster.now += 200_000_000;
+        (1..=3).for_each(|n| cluster.tick(n));
+        cluster.settle(&[3]);
+    };
+    for (rooms, is_taken) in [
+        ([Short, Short, Short], true),
+        ([Enough, Short, None], true),
+        ([Short, Scarce, None], false),
+        ([Scarce, Short, Short], false),
+        // The third was spared, and does not hold yet what it has missed.
+        ([Short, Scarce, Short], false),
+    ] {
+        let mut cluster = led(3, Limits::default());
+        fill(&mut cluster, [Enough, Enough, Short]);
+        assert!(cluster.propose(1, 1, b"missed"));
+        cluster.settle(&[]);
+        fill(&mut cluster, rooms);
+        assert_eq!(propose(&mut cluster, 1, 1), Err(Refused::DiskFull), "{rooms:?}");
+        let now = cluster.now;
+        let answer = cluster.machine(1).propose_removal(now, GROUP, *b"delete", 2);
+        assert_eq!(answer.is_ok(), is_taken, "{rooms:?}: {answer:?}");
     }
 }

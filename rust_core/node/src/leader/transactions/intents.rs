@@ -126,7 +126,7 @@ impl GroupLeader {
         let (at_home, new): (Vec<_>, Vec<_>) = writes.iter().partition(is_at_home);
         active.kept.extend(at_home.into_iter().map(own_of));
         let mut keys = Vec::with_capacity(new.len());
-        let entry = NewEntry::intents(txn, &bound_to(tables), |ops| {
+        let mut entry = NewEntry::intents(txn, &bound_to(tables), |ops| {
             Fate::Pending.write(group, at, ops);
             for write in new {
                 let key = whole_key(write);
@@ -137,6 +137,7 @@ impl GroupLeader {
                 keys.push(key);
             }
         });
+        entry.is_removal = writes.iter().all(|write| write.row.is_none());
         let bytes = entry.body_bytes();
         let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
@@ -291,11 +292,12 @@ impl GroupLeader {
         }
         std::mem::swap(unlogged, proposed);
         let group = self.group;
-        let entry = NewEntry::intents(TxnId::default(), &[], |ops| {
+        let mut entry = NewEntry::intents(TxnId::default(), &[], |ops| {
             for at in &*proposed {
                 Fate::Aborted.write(group, *at, ops);
             }
         });
+        entry.is_removal = true;
         context.effects.push_back(Effect::Propose(group, ABORTS, entry));
     }
 

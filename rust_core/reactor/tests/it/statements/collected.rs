@@ -2,9 +2,10 @@
 //! and the rows of dropped tables.
 
 use phantom_base::{GroupId, Random, SeededRandom};
+use phantom_vfs::Vfs;
 
 use super::resets::started;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, MS};
 
 /// Each change writes so much; all together several times what a memtable holds.
 const VALUE_BYTES: usize = 64 << 10;
@@ -77,5 +78,42 @@ fn a_dropped_table_gives_its_space_back_and_no_other_loses_a_row() {
     for n in 0..3 {
         assert_eq!(cluster.ask(n, "SELECT id FROM rows").rows.len(), CHANGES / 4);
         assert_eq!(cluster.ask(n, "SELECT id FROM gone").rows.len(), 0);
+    }
+}
+
+#[test]
+fn deletes_are_taken_by_full_disks_and_make_room_on_them() {
+    let mut cluster = started();
+    for n in 0..CHANGES / 4 {
+        let answer = cluster.ask(0, &format!("INSERT INTO rows VALUES ({n}, '{}')", value(n)));
+        assert_eq!(answer.error, None);
+    }
+    let written = (CHANGES / 4 * VALUE_BYTES / 2) as u64;
+    let leave_free = |cluster: &mut Cluster, mib: u64| {
+        for node in &cluster.nodes {
+            let space = node.fs.space().unwrap();
+            node.fs.set_budget(space.total - space.free + (mib << 20));
+        }
+        let all_know = cluster.now() + 2_000 * MS;
+        cluster.calm_until("all know", |cluster| (cluster.now() > all_know).then_some(()));
+    };
+    let refusal = |cluster: &mut Cluster, text| cluster.ask(1, text).error.map(|(code, _)| code);
+    let full = Some("53100".to_owned());
+
+    // The reserve is 256 MiB, and half of it is the node's alone.
+    leave_free(&mut cluster, 100);
+    assert_eq!(refusal(&mut cluster, "DELETE FROM rows WHERE id = 1"), full);
+    leave_free(&mut cluster, 200);
+    assert!((0..3).all(|n| cluster.counter(n, "table_bytes") > written));
+    assert_eq!(refusal(&mut cluster, "UPDATE rows SET v = '' WHERE id = 1"), full);
+    let mixed = "DELETE FROM rows WHERE id = 1; INSERT INTO rows VALUES (-1, '')";
+    assert_eq!(refusal(&mut cluster, mixed), full);
+    assert_eq!(refusal(&mut cluster, "DELETE FROM rows WHERE id = 1"), None);
+    assert_eq!(refusal(&mut cluster, "DELETE FROM rows WHERE id > 1"), None);
+    for n in 0..3 {
+        cluster.until("their space comes back", |cluster| {
+            cluster.counter(n, "table_bytes") < written / 8
+        });
+        assert_eq!(cluster.ask(n, "SELECT id FROM rows").rows.len(), 1);
     }
 }

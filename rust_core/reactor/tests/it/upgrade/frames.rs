@@ -9,7 +9,7 @@ use phantom_node::gateway::wire;
 use phantom_node::leader::work::{Call, Expected, FlowId, Fragment, Query, Reply, RowPut};
 use phantom_node::leader::work::{RowSpan, Rows, ToLeader, Work};
 use phantom_raft::{Body, Entry, Heartbeat, HeartbeatAnswer, Line, LineAnswer, Message, Parcel};
-use phantom_raft::{Parting, Position, decode_parcel, encode_parcel};
+use phantom_raft::{Parting, Position, Room, decode_parcel, encode_parcel};
 use phantom_types::{DateOrder, DateOutput, Datum, EvalContext, SessionFormat};
 
 const ROUTE: Route = Route { cluster: 0xC0FF_EE01, from: NodeId(2), to: NodeId(1), incarnation: 7 };
@@ -48,12 +48,12 @@ fn parcels() -> Vec<Parcel> {
         group(Body::TooFarBehind { first: LogIndex(3) }),
         Parcel::Heartbeat(Heartbeat { incarnation: 7, led: None, lines: vec![line, line] }),
         Parcel::HeartbeatAnswer(HeartbeatAnswer {
-            short_of_room: false,
+            room: Room::Enough,
             follows: None,
             lines: vec![answer],
         }),
         Parcel::HeartbeatAnswer(HeartbeatAnswer {
-            short_of_room: true,
+            room: Room::Scarce,
             follows: None,
             lines: vec![answer],
         }),
