@@ -29,6 +29,7 @@ _GAUGES = {
     "links": "Links to other nodes that are up.",
     "requests": "Requests at groups led here that have not ended.",
     "sessions": "Sessions of clients.",
+    "open_intents": "Entries of large transactions that are neither committed nor aborted.",
     "flows": "Statements given to leaders that have not ended.",
     "catalog_version": "Applied index of the newest catalog.",
 }

@@ -1,17 +1,19 @@
 """Transactions that are too large for one entry happen or do not, whoever is killed meanwhile.
 
-`PHANTOM_KILLS` raises the number of rounds, `PHANTOM_SEED` draws another order.
+`PHANTOM_KILLS` raises the number of rounds, `PHANTOM_SEED` draws another order; `-s` shows each.
 """
 
 import os
 import random
 import threading
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.gauges import metric
 from kit.steady import settled
 
 from phantomdb.client.processes import Cluster, NodeProcess
@@ -19,12 +21,11 @@ from phantomdb.client.processes import Cluster, NodeProcess
 ROUNDS = int(os.environ.get("PHANTOM_KILLS", "4"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 #: Rows that a transaction loads: several times what one entry holds.
-ROWS = 60_000
-#: Nobody is killed later than that, in seconds; by then most transactions have committed.
-KILLED_S = 2.5
+ROWS = 100_000
+#: Nodes are killed within so many times what the first load has taken: some commit before.
+KILLED_WITHIN = 1.3
 
-ASK = """SELECT marks.mark, count(*), min(loaded.mark), max(loaded.mark)
-         FROM marks, loaded GROUP BY 1"""
+ASK = "SELECT (SELECT max(mark) FROM marks), count(*), min(mark), max(mark) FROM loaded"
 
 
 class Load(threading.Thread):
@@ -41,8 +42,8 @@ class Load(threading.Thread):
         try:
             with session(self._node) as db:
                 with db.transaction():
-                    db.execute("UPDATE marks SET mark = $1", (self._mark,))
                     db.execute("TRUNCATE loaded")
+                    db.execute("INSERT INTO marks VALUES ($1)", (self._mark,))
                     with db.cursor() as cursor, cursor.copy("COPY loaded FROM STDIN") as copy:
                         for row in range(ROWS):
                             copy.write_row((row, 0, "x" * 60))
@@ -72,6 +73,10 @@ def check(nodes: Sequence[NodeProcess], load: Load, before: int, mark: int) -> i
     return int(there[0])
 
 
+def open_intents(cluster: Cluster) -> int:
+    return max(metric(node, "phantomdb_open_intents") for node in cluster.nodes)
+
+
 def victims(cluster: Cluster, draw: random.Random, gateway: NodeProcess) -> list[NodeProcess]:
     """Return the leader of the rows, the node of the client, or all."""
     return draw.choice([[leader_of(cluster, ROWS_GROUP)], [gateway], list(cluster.nodes)])
@@ -88,19 +93,29 @@ def test_a_large_transaction_happens_or_does_not_whoever_is_killed(tmp_path: Pat
                 lambda: db.execute("CREATE TABLE loaded (id int PRIMARY KEY, mark int, t text)")
             )
         first = Load(cluster.nodes[0], 1)
+        began = time.monotonic()
         first.run()
+        load_s = time.monotonic() - began
         there = check(cluster.nodes, first, 1, 1)
         for mark in range(2, 2 + ROUNDS):
             gateway = draw.choice(cluster.nodes)
             killed = victims(cluster, draw, gateway)
             load = Load(gateway, mark)
             load.start()
-            cluster.watch(draw.uniform(0, KILLED_S))
+            cluster.watch(draw.uniform(0, KILLED_WITHIN * load_s))
+            had = open_intents(cluster)
             for node in killed:
                 node.kill()
+            killed_at = time.monotonic()
             load.join()
             for node in killed:
                 node.start()
             for node in killed:
                 node.wait_ready()
+            wait_until(gateway, "no intent is left", lambda: not open_intents(cluster))
+            cleared_s = time.monotonic() - killed_at
             there = check(cluster.nodes, load, there, mark)
+            print(
+                f"{len(killed)} killed at {had} open intents, none after {cleared_s:.1f} s;",
+                f"acknowledged: {load.committed}, there: {there == mark}",
+            )

@@ -142,6 +142,7 @@ impl NodeCore {
             ("barriers_by_lease", self.replication.barriers().by_lease),
             ("barriers_by_round", self.replication.barriers().by_round),
             ("requests", requests as u64),
+            ("open_intents", self.leaders.horizon().pending(GroupId::ROWS).len() as u64),
             ("statement_repeats", repeats),
             ("sessions", sessions as u64),
             ("statements", statements),
