@@ -30,25 +30,14 @@ pub enum Progress {
 pub struct Client {
     pub node: usize,
     wire: Wire,
-    answer: Answer,
-    /// Its pid and its secret.
-    key: (u32, u32),
-    is_suspended: bool,
-    is_in_block: bool,
+    told: Told,
 }
 
 impl Client {
     /// Connects to a node; the first answer is that of the startup.
     pub fn connect(cluster: &mut Cluster, node: usize) -> Self {
         let wire = Wire::connect(cluster, node);
-        Self {
-            node,
-            wire,
-            answer: Answer::default(),
-            key: (0, 0),
-            is_suspended: false,
-            is_in_block: false,
-        }
+        Self { node, wire, told: Told::default() }
     }
 
     /// Sends a statement as a simple query.
@@ -71,22 +60,14 @@ impl Client {
 
     /// Prepares a statement under a name; what comes next is answered with it.
     pub fn prepare(&mut self, name: &str, text: &str) {
-        let parse = [name.as_bytes(), b"\0", text.as_bytes(), b"\0\0\0"].concat();
-        self.wire.say(&message(b'P', &parse));
+        self.wire.say(&parse(name, text));
     }
 
     /// Runs a prepared statement with values.
     pub fn run(&mut self, name: &str, values: &[String]) {
-        let mut bind = [b"\0", name.as_bytes(), b"\0\0\0"].concat();
-        bind.extend_from_slice(&(values.len() as u16).to_be_bytes());
-        for value in values {
-            bind.extend_from_slice(&(value.len() as u32).to_be_bytes());
-            bind.extend_from_slice(value.as_bytes());
+        for message in run(name, values) {
+            self.wire.say(&message);
         }
-        bind.extend_from_slice(&[0, 0]);
-        self.wire.say(&message(b'B', &bind));
-        self.wire.say(&message(b'E', &[0; 5]));
-        self.wire.say(&message(b'S', &[]));
     }
 
     /// Runs a statement for its first rows, and leaves its portal open.
@@ -99,28 +80,28 @@ impl Client {
 
     /// Whether a portal has given as many rows as were asked for.
     pub fn is_suspended(&self) -> bool {
-        self.is_suspended
+        self.told.is_suspended
     }
 
     /// Whether a transaction block is left to be ended.
     pub fn is_in_block(&self) -> bool {
-        self.is_in_block
+        self.told.is_in_block
     }
 
     /// Ends its pieces.
     pub fn sync(&mut self) {
-        self.is_suspended = false;
+        self.told.is_suspended = false;
         self.wire.say(&message(b'S', &[]));
     }
 
     /// What the node knows its session by.
     pub fn pid(&self) -> u32 {
-        self.key.0
+        self.told.key.0
     }
 
     /// Ends what it waits for, as a cancel request does.
     pub fn cancel(&self, cluster: &mut Cluster) {
-        cluster.core(self.node).cancel_by_key(self.key.0, self.key.1);
+        cluster.core(self.node).cancel_by_key(self.told.key.0, self.told.key.1);
         // A turn follows.
         let token = cluster.token();
         cluster.post(self.node, Verb::Look(token));
@@ -128,7 +109,7 @@ impl Client {
 
     /// Sends a cancel request to a node's door; whose statement is to end is another's to say.
     pub fn cancel_through(&self, cluster: &Cluster, node: usize) -> Wire {
-        Self::cancel_of(cluster, node, self.key)
+        Self::cancel_of(cluster, node, self.told.key)
     }
 
     /// Sends a cancel request for a pid, with what is to prove it.
@@ -148,20 +129,31 @@ impl Client {
     pub fn pump(&mut self, cluster: &mut Cluster) -> Progress {
         cluster.net.pass(cluster.now());
         self.wire.pump();
-        if self.read() {
-            let answer = std::mem::take(&mut self.answer);
+        if let Some(answer) = self.told.read(&mut self.wire.heard) {
             cluster.note(format!("{answer:?}").as_bytes());
             return Progress::Answered(answer);
         }
         if self.wire.has_ended { Progress::Lost } else { Progress::Waiting }
     }
+}
 
-    /// Reads whole messages; whether ReadyForQuery was the last.
-    fn read(&mut self) -> bool {
-        while let Some(head) = self.wire.heard.get(1..5) {
+/// What a connection has been told.
+#[derive(Default)]
+pub struct Told {
+    answer: Answer,
+    /// Its pid and its secret.
+    key: (u32, u32),
+    is_suspended: bool,
+    pub is_in_block: bool,
+}
+
+impl Told {
+    /// Reads whole messages; the answer, once ReadyForQuery has come.
+    pub fn read(&mut self, heard: &mut Vec<u8>) -> Option<Answer> {
+        while let Some(head) = heard.get(1..5) {
             let len = u32::from_be_bytes(head.try_into().unwrap()) as usize;
-            let Some(body) = self.wire.heard.get(5..=len) else { return false };
-            match self.wire.heard[0] {
+            let body = heard.get(5..=len)?;
+            match heard[0] {
                 b'D' => self.answer.rows.push(values(body)),
                 b'C' => self.answer.tag = text(body).0.to_owned(),
                 b'K' => {
@@ -173,15 +165,32 @@ impl Client {
                 b'E' => self.answer.error = Some(error(body)),
                 b'Z' => {
                     self.is_in_block = body != b"I";
-                    self.wire.heard.drain(..=len);
-                    return true;
+                    heard.drain(..=len);
+                    return Some(std::mem::take(&mut self.answer));
                 }
                 _ => {}
             }
-            self.wire.heard.drain(..=len);
+            heard.drain(..=len);
         }
-        false
+        None
     }
+}
+
+/// The message that prepares a statement.
+pub fn parse(name: &str, text: &str) -> Vec<u8> {
+    message(b'P', &[name.as_bytes(), b"\0", text.as_bytes(), b"\0\0\0"].concat())
+}
+
+/// The messages that run one with values.
+pub fn run(name: &str, values: &[String]) -> [Vec<u8>; 3] {
+    let mut bind = [b"\0", name.as_bytes(), b"\0\0\0"].concat();
+    bind.extend_from_slice(&(values.len() as u16).to_be_bytes());
+    for value in values {
+        bind.extend_from_slice(&(value.len() as u32).to_be_bytes());
+        bind.extend_from_slice(value.as_bytes());
+    }
+    bind.extend_from_slice(&[0, 0]);
+    [message(b'B', &bind), message(b'E', &[0; 5]), message(b'S', &[])]
 }
 
 fn text(bytes: &[u8]) -> (&str, &[u8]) {

@@ -9,8 +9,8 @@ use phantom_base::{GroupId, Nanos, Random};
 use phantom_reactor::traffic::Verb;
 
 use super::control;
-use super::judges::{Judges, altered, append, bank, batches, queue, registers, relations};
-use super::workload::{COUNT, SCAN, Workload, prepare};
+use super::judges::Judges;
+use super::workload::{Workload, prepare};
 use crate::cluster::Cluster;
 use crate::cluster::MS;
 use crate::seeds;
@@ -103,17 +103,7 @@ impl Run {
             });
             (is_quiet && cluster.now() > settled).then_some(())
         });
-        let mut ask =
-            |text| -> Vec<_> { (0..NODES as usize).map(|n| cluster.ask(n, text)).collect() };
-        judges.rows.judge(&ask(SCAN), &ask(COUNT));
-        judges.bank.judge(&ask(bank::AUDIT));
-        judges.registers.judge(&ask(registers::ALL));
-        judges.lists.judge(&ask(append::ALL));
-        relations::judge(&ask(relations::AUDIT));
-        judges.batches.judge(&ask(batches::SCAN));
-        judges.altered.judge(&ask(altered::SCAN));
-        let rests = ask(queue::REST);
-        judges.queue.judge(&rests, &cluster.ask(0, queue::EMPTY));
+        judges.judge(NODES as usize, |n, text| cluster.ask(n, text));
     }
 }
 

@@ -15,9 +15,10 @@ use crate::statements::client::Answer;
 pub const SCAN: &str = "SELECT id, n, length(v) FROM parts ORDER BY id";
 /// The keys of a batch.
 const KEYS: u64 = 100;
-/// How long the rows are of small batches, and of large ones: some of these are more than a transaction
-/// may have in memory (`intents_from_bytes`).
-const LENGTHS: [u64; 2] = [3, 2_000];
+/// How long the rows of large batches are: some of them together are more than a transaction may have in
+/// memory (`intents_from_bytes`).
+pub const LARGE_IN_SIMULATION: u64 = 2_000;
+pub const LARGE_IN_PROCESSES: u64 = 750_000;
 
 /// A text that was sent.
 #[derive(Clone, Debug)]
@@ -45,14 +46,19 @@ struct Batch {
     rolls_back: bool,
 }
 
-#[derive(Default)]
 pub struct Batches {
+    /// How long the rows are of small batches, and of large ones.
+    lengths: [u64; 2],
     batches: Map<u64, Batch>,
     /// Batches that were made, those that were removed, and scans.
     pub done: [u64; 3],
 }
 
 impl Batches {
+    pub fn new(large: u64) -> Self {
+        Self { lengths: [3, large], batches: Map::new(), done: [0; 3] }
+    }
+
     /// Draws a text.
     pub fn draw(&mut self, random: &mut SeededRandom) -> (Asked, String) {
         let there = self.with(Fate::There);
@@ -77,7 +83,7 @@ impl Batches {
 
     fn make(&mut self, random: &mut SeededRandom) -> (Asked, String) {
         let number = self.batches.len() as u64 + 1;
-        let (rows, length) = (1 + random.below(4), LENGTHS[random.below(2) as usize]);
+        let (rows, length) = (1 + random.below(4), self.lengths[random.below(2) as usize]);
         let (first, end) = (number * KEYS, (number + 1) * KEYS);
         let row = |key: u64, n: u64| {
             format!("INSERT INTO parts VALUES ({key}, {n}, repeat('x', {length}))")

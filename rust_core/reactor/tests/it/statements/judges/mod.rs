@@ -61,7 +61,7 @@ pub enum Asked {
 }
 
 /// What clients do.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum Work {
     Rows,
     Registers,
@@ -106,7 +106,16 @@ impl Judges {
     /// Draws what clients do in this run.
     pub fn new(random: &mut SeededRandom) -> Self {
         let mut left = WORK.to_vec();
-        let work = [(); KINDS].map(|()| left.remove(random.below(left.len() as u64) as usize));
+        Self::of([(); KINDS].map(|()| left.remove(random.below(left.len() as u64) as usize)))
+    }
+
+    /// Has clients do the kinds of work that are called so.
+    pub fn named(names: [&str; KINDS]) -> Self {
+        let called = |name| WORK.into_iter().find(|work| format!("{work:?}") == name);
+        Self::of(names.map(|name| called(name).expect(name)))
+    }
+
+    fn of(work: [Work; KINDS]) -> Self {
         Self {
             work,
             rows: Checker::default(),
@@ -116,7 +125,7 @@ impl Judges {
             lists: Lists::default(),
             relations: Relations::default(),
             queue: Queue::default(),
-            batches: Batches::default(),
+            batches: Batches::new(batches::LARGE_IN_SIMULATION),
             altered: Altered::default(),
         }
     }
@@ -183,6 +192,20 @@ impl Judges {
             Some(Failure::Nothing) => self.rows.refused += 1,
             None => {}
         }
+    }
+
+    /// Nothing is under way any more: asks each node what is there, and judges that and all that was told.
+    pub fn judge(&mut self, nodes: usize, mut ask: impl FnMut(usize, &str) -> Answer) {
+        let mut all = |text| -> Vec<_> { (0..nodes).map(|n| ask(n, text)).collect() };
+        self.rows.judge(&all(SCAN), &all(COUNT));
+        self.bank.judge(&all(bank::AUDIT));
+        self.registers.judge(&all(registers::ALL));
+        self.lists.judge(&all(append::ALL));
+        relations::judge(&all(relations::AUDIT));
+        self.batches.judge(&all(batches::SCAN));
+        self.altered.judge(&all(altered::SCAN));
+        let rests = all(queue::REST);
+        self.queue.judge(&rests, &ask(0, queue::EMPTY));
     }
 
     /// Nobody knows what became of a statement.

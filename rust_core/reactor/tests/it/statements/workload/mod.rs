@@ -1,8 +1,12 @@
 //! Clients of a cluster. Each has a connection to a node, sends one statement at a time, and tells
 //! its judge what became of it; when its node is gone it comes again. A transaction is sent as one text,
 //! or statement by statement, so that others come in between.
+//!
+//! `processes` has the same clients for nodes that are processes.
 
-use phantom_base::Random;
+mod processes;
+
+use phantom_base::{Random, SeededRandom};
 use phantom_types::TypeId;
 
 use super::client::{Answer, Client, Progress};
@@ -60,6 +64,16 @@ struct Rest {
 }
 
 impl Rest {
+    /// Draws whether a text is sent whole; returns what is sent first, and the rest.
+    fn behind_first(mut text: String, random: &mut SeededRandom) -> (String, Self) {
+        let mut rest = Self::default();
+        if text.starts_with("BEGIN") && random.one_in(2) {
+            rest.texts = text.rsplit("; ").map(str::to_owned).collect();
+            text = rest.texts.pop().expect("a text has a first statement");
+        }
+        (text, rest)
+    }
+
     /// An answer came: that of the whole transaction, if nothing is left or it failed.
     fn took(&mut self, answer: Answer) -> Option<Answer> {
         self.rows.extend(answer.rows);
@@ -142,12 +156,8 @@ fn next(
         }
         Doing::Idle(client) if !goes_on => Doing::Idle(client),
         Doing::Idle(mut client) => {
-            let (asked, mut text, values) = judges.draw(&mut cluster.random);
-            let mut rest = Rest::default();
-            if text.starts_with("BEGIN") && cluster.random.one_in(2) {
-                rest.texts = text.rsplit("; ").map(str::to_owned).collect();
-                text = rest.texts.pop().expect("a text has a first statement");
-            }
+            let (asked, text, values) = judges.draw(&mut cluster.random);
+            let (text, rest) = Rest::behind_first(text, &mut cluster.random);
             send(&mut client, &text, &values, cluster.random.one_in(4));
             Doing::Statement(client, asked, rest)
         }
