@@ -262,6 +262,7 @@ impl Sessions {
             session.is_flooded = progress == Progress::Flooded;
             match progress {
                 Progress::More => {}
+                Progress::Meanwhile => break,
                 // An answer may have come at once.
                 Progress::Waiting if asked || self.ready.remove(&id) => {}
                 Progress::Waiting | Progress::Idle | Progress::Flooded => {

@@ -136,7 +136,7 @@ impl Timing {
             _ if self.is_over => return true,
             Progress::Idle if is_open => self.wait_for_client(now, Wait::Pause),
             Progress::Idle | Progress::Closing => return true,
-            Progress::More | Progress::Waiting => self.client_came(now),
+            Progress::More | Progress::Meanwhile | Progress::Waiting => self.client_came(now),
         }
         false
     }

@@ -26,7 +26,7 @@ pub struct FragmentInput {
     /// The tables of its range table, in its order.
     pub tables: Vec<Arc<Table>>,
     /// A value for each parameter.
-    pub parameters: Vec<Datum>,
+    pub parameters: Arc<[Datum]>,
     /// What its expressions may know. Their meter gets the fragment's memory.
     pub eval: EvalContext,
     /// Row ids for an INSERT into a table without a primary key, one a row.
@@ -128,7 +128,7 @@ impl Fragment {
             format.names = format.names.fixed();
             system = SystemRows::of(&tables, &eval.format.names)?;
         }
-        let (tables, parameters): (Arc<[_]>, Arc<[_]>) = (tables.into(), parameters.into());
+        let tables: Arc<[_]> = tables.into();
         let known: Arc<[_]> = known.into();
         let mut analyzed = None;
         if query.analysis.is_some() {

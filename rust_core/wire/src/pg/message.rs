@@ -128,6 +128,8 @@ pub enum Progress {
     Idle,
     /// The budget is used up; step again.
     More,
+    /// It has asked for something, and has work for while that runs: in its next turn.
+    Meanwhile,
     /// A request is out; resume when it is answered.
     Waiting,
     /// The client reads too slowly; step again when output has been taken.

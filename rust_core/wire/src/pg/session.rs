@@ -255,6 +255,9 @@ impl PgSession {
             }
             if self.awaiting {
                 match self.outcome.take() {
+                    None if self.incoming.is_some() && !self.requests.is_empty() => {
+                        return Progress::Meanwhile;
+                    }
                     None if self.copy_ahead() => continue,
                     None => return Progress::Waiting,
                     Some(outcome) => {
@@ -513,7 +516,7 @@ impl PgSession {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use phantom_base::sqlstate;
     use phantom_sql::bind::{Context, prepare};
     use phantom_sql::catalog::CatalogSnapshot;
@@ -524,7 +527,7 @@ mod tests {
     use super::*;
 
     /// A session that has begun.
-    fn started() -> PgSession {
+    pub fn started() -> PgSession {
         let mut session = PgSession::new(Identity { pid: 1, secret: 2 });
         let body = b"\0\x03\0\0user\0demo\0database\0postgres\0\0";
         session.feed(&(body.len() as u32 + 4).to_be_bytes());
@@ -536,7 +539,7 @@ mod tests {
         session
     }
 
-    fn prepared(session: &PgSession, text: &str) -> Arc<Prepared> {
+    pub fn prepared(session: &PgSession, text: &str) -> Arc<Prepared> {
         let (catalog, eval) = (CatalogSnapshot::default(), session.eval());
         let (settings, role) = (session.settings(), session.role());
         let context = Context { catalog: &catalog, settings, role, eval: &eval };

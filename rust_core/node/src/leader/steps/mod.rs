@@ -200,7 +200,7 @@ impl GroupLeader {
         let input = FragmentInput {
             query: job.planned.query.clone(),
             tables: job.planned.tables.clone(),
-            parameters: job.parameters.to_vec(),
+            parameters: job.parameters.clone(),
             eval: EvalContext { meter, ..job.eval.clone() },
             hidden_keys: job.hidden_keys.clone(),
             memory,

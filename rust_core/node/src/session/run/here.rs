@@ -40,7 +40,7 @@ impl Sessions {
         let input = FragmentInput {
             query: planned.query.clone(),
             tables: planned.tables.clone(),
-            parameters: running.parameters.to_vec(),
+            parameters: running.parameters.clone(),
             eval: EvalContext { meter, ..eval },
             defers: false,
             hidden_keys: Vec::new(),

@@ -131,7 +131,7 @@ fn analyze(database: &mut Database, storage: Option<&dyn Storage>, name: &str) -
     let fragment = Fragment::new(FragmentInput {
         query: Arc::new(query),
         tables: vec![table.clone()],
-        parameters: Vec::new(),
+        parameters: [].into(),
         eval: eval(),
         defers: false,
         hidden_keys: Vec::new(),

@@ -131,7 +131,7 @@ fn walk(database: &Database, planned: &Planned) -> Result<Vec<Vec<Datum>>> {
             let input = FragmentInput {
                 query: planned.query.clone(),
                 tables: planned.tables.clone(),
-                parameters,
+                parameters: parameters.into(),
                 eval: eval(),
                 defers: false,
                 hidden_keys: Vec::new(),

@@ -43,7 +43,7 @@ impl Database {
         let input = FragmentInput {
             query: planned.query.clone(),
             tables: planned.tables.clone(),
-            parameters: Vec::new(),
+            parameters: [].into(),
             eval: super::eval(),
             defers: false,
             hidden_keys: Vec::new(),

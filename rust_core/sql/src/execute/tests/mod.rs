@@ -151,7 +151,7 @@ impl Database {
         Fragment::new(FragmentInput {
             query: planned.query.clone(),
             tables: planned.tables.clone(),
-            parameters: parameters.to_vec(),
+            parameters: parameters.into(),
             eval,
             defers: false,
             hidden_keys: (0..64).map(|at| [at; 12]).collect(),

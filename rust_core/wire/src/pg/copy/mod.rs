@@ -15,13 +15,13 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::copy::{Copy, CopyFormat, CopyWith};
 use phantom_sql::needs;
 use phantom_sql::statement::Prepared;
-use phantom_types::{Batch, Datum, NO_TYPMOD, format};
+use phantom_types::{Batch, Datum, NO_TYPMOD, TypeId, format};
 
 use super::activity::Activity;
 use super::codec::{self, Frontend};
 use super::message::{Outcome, Piece, Request};
 use super::session::PgSession;
-use reader::{Fields, Reader};
+use reader::Reader;
 
 /// Rows that one INSERT has at most; and its parameters, which the protocol counts in 16 bits.
 const ROWS_MAX: usize = 500;
@@ -56,20 +56,13 @@ pub(super) struct Outgoing {
 }
 
 impl Incoming {
-    fn columns(&self) -> &[(String, phantom_types::TypeId)] {
-        match &self.copy.with {
-            CopyWith::Table { columns, .. } => columns,
-            CopyWith::Query(_) => unreachable!("only a table takes data"),
-        }
-    }
-
     /// Rows that wait.
     fn rows(&self) -> usize {
-        self.values.len() / self.columns().len().max(1)
+        self.values.len() / columns_of(&self.copy).len().max(1)
     }
 
     fn is_full(&self) -> bool {
-        let columns = self.columns().len().max(1);
+        let columns = columns_of(&self.copy).len().max(1);
         self.rows() >= ROWS_MAX.min(PARAMETERS_MAX / columns).max(1) || self.bytes >= BYTES_MAX
     }
 }
@@ -149,10 +142,14 @@ impl PgSession {
         {
             return false;
         }
-        let Some(bytes) = self.next_copy_data() else { return false };
-        self.incoming.as_mut().expect("it has room").reader.feed(&bytes);
+        // Rows that have come go first: a message may have more of them than an INSERT takes.
         let read = self.read_rows();
         self.incoming.as_mut().expect("it has room").failed = read.err();
+        if !self.incoming.as_deref().is_some_and(has_room) {
+            return false;
+        }
+        let Some(bytes) = self.next_copy_data() else { return false };
+        self.incoming.as_mut().expect("it has room").reader.feed(&bytes);
         true
     }
 
@@ -184,7 +181,7 @@ impl PgSession {
                 Some((of, insert)) if of == rows => self.insert_copied(insert),
                 _ => {
                     let text = incoming.copy.insert_text(rows).into();
-                    let types = incoming.columns().iter().map(|(_, ty)| ty.0);
+                    let types = columns_of(&incoming.copy).iter().map(|(_, ty)| ty.0);
                     let types: Vec<u32> = types.collect();
                     let parameter_types = types.repeat(rows);
                     self.ask(Request::Prepare { text, parameter_types }, Activity::CopyingIn);
@@ -198,12 +195,20 @@ impl PgSession {
     fn read_rows(&mut self) -> Result<()> {
         let eval = self.eval();
         let incoming = self.incoming.as_mut().expect("the caller looked");
+        let copy = Arc::clone(&incoming.copy);
+        let is_binary = copy.form.format == CopyFormat::Binary;
         while !incoming.is_full() {
             let Some(fields) = incoming.reader.next(incoming.is_all)? else { break };
-            incoming.bytes += fields.iter().flatten().map(Vec::len).sum::<usize>();
-            let is_binary = incoming.copy.form.format == CopyFormat::Binary;
-            let values = values_of(fields, incoming.columns(), is_binary, &eval)?;
-            incoming.values.extend(values);
+            for (at, (field, (_, ty))) in fields.iter().zip(columns_of(&copy)).enumerate() {
+                incoming.bytes += field.as_deref().map_or(0, <[u8]>::len);
+                incoming.values.push(match field {
+                    None => Datum::Null,
+                    Some(bytes) if is_binary => format::receive(*ty, bytes, at + 1, &eval)?,
+                    Some(bytes) => {
+                        format::read_text(*ty, NO_TYPMOD, format::validate_utf8(bytes)?, &eval)?
+                    }
+                });
+            }
         }
         Ok(())
     }
@@ -211,7 +216,8 @@ impl PgSession {
     fn insert_copied(&mut self, insert: Arc<Prepared>) {
         let incoming = self.incoming.as_mut().expect("the caller looked");
         incoming.bytes = 0;
-        let values = std::mem::take(&mut incoming.values);
+        let next = Vec::with_capacity(incoming.values.len());
+        let values = std::mem::replace(&mut incoming.values, next);
         let request = self.run_request(insert, values, false);
         self.ask(request, Activity::CopyingIn);
     }
@@ -297,16 +303,52 @@ fn head(is_binary: bool, columns: usize, out: &mut Vec<u8>) {
     (0..columns).for_each(|_| out.extend(form.to_be_bytes()));
 }
 
-fn values_of(
-    fields: Fields,
-    columns: &[(String, phantom_types::TypeId)],
-    is_binary: bool,
-    eval: &phantom_types::EvalContext,
-) -> Result<Vec<Datum>> {
-    let value = |(at, (field, (_, ty))): (usize, (Option<Vec<u8>>, &(String, _)))| match field {
-        None => Ok(Datum::Null),
-        Some(bytes) if is_binary => format::receive(*ty, &bytes, at + 1, eval),
-        Some(bytes) => format::read_text(*ty, NO_TYPMOD, format::validate_utf8(&bytes)?, eval),
-    };
-    fields.into_iter().zip(columns).enumerate().map(value).collect()
+fn columns_of(copy: &Copy) -> &[(String, TypeId)] {
+    match &copy.with {
+        CopyWith::Table { columns, .. } => columns,
+        CopyWith::Query(_) => unreachable!("only a table takes data"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use phantom_sql::copy::CopyForm;
+    use phantom_sql::needs::Need;
+
+    use super::super::Progress;
+    use super::super::session::tests::{prepared, started};
+    use super::*;
+
+    #[test]
+    fn no_message_is_taken_while_rows_of_the_last_one_wait() {
+        let (format, null) = (CopyFormat::Csv, String::new());
+        let form = CopyForm {
+            format,
+            delimiter: b',',
+            null,
+            has_header: false,
+            quote: b'"',
+            escape: b'"',
+        };
+        let need = Need { of: 0, rights: 0, any: false, by: None };
+        let columns = vec![("a".into(), TypeId::INT4)];
+        let with = CopyWith::Table { name: ("public".into(), "t".into()), columns, need };
+        let mut session = started();
+        session.begin_copy(Arc::new(Copy { form, with }), VecDeque::new());
+        let mut data = Vec::new();
+        codec::write_message(&mut data, b'd', |out| out.extend(b"1\n".repeat(5 * ROWS_MAX)));
+        session.feed(&data.repeat(2));
+
+        assert_eq!(session.step(0), Progress::Meanwhile);
+        assert!(matches!(session.next_request(), Some(Request::Prepare { .. })));
+        session.resume(Outcome::Prepared(prepared(&session, "SELECT 1"), 0));
+        for _ in 0..4 {
+            assert_eq!(session.step(0), Progress::Meanwhile);
+            assert!(matches!(session.next_request(), Some(Request::Run { .. })));
+            assert_eq!(session.step(0), Progress::Waiting);
+            assert!(session.incoming.as_ref().unwrap().is_full(), "the next rows are read");
+            assert_eq!(session.unread(), data);
+            session.resume(Outcome::Done { rows: ROWS_MAX as u64, notices: Vec::new() });
+        }
+    }
 }

@@ -1,5 +1,7 @@
 //! Rows of COPY FROM STDIN, out of bytes that come in pieces.
 
+use std::borrow::Cow;
+
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::copy::{CopyForm, CopyFormat};
 
@@ -7,7 +9,7 @@ use phantom_sql::copy::{CopyForm, CopyFormat};
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
 
 /// A row: its values as they came, `None` for NULL.
-pub type Fields = Vec<Option<Vec<u8>>>;
+pub type Fields<'a> = Vec<Option<Cow<'a, [u8]>>>;
 
 fn bad(message: impl Into<String>) -> Error {
     Error::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
@@ -48,7 +50,7 @@ impl Reader {
     ///
     /// # Errors
     /// `22P04` for what is none.
-    pub fn next(&mut self, is_all: bool) -> Result<Option<Fields>> {
+    pub fn next(&mut self, is_all: bool) -> Result<Option<Fields<'_>>> {
         if self.has_ended {
             self.start = self.buffer.len();
             self.at = self.start;
@@ -69,14 +71,25 @@ impl Reader {
             self.has_ended = true;
             return Ok(None);
         }
+        let is_csv = self.form.format == CopyFormat::Csv;
+        let is_plain = !line.contains(if is_csv { &self.form.quote } else { &b'\\' });
         let fields = match self.form.format {
+            _ if is_plain => self.plain_fields(line),
             CopyFormat::Csv => csv_fields(line, &self.form)?,
             _ => text_fields(line, &self.form),
         };
         self.checked(fields).map(Some)
     }
 
-    fn checked(&self, fields: Fields) -> Result<Fields> {
+    /// The values of a line without quotes or backslashes, which most are: they are read where they lie.
+    fn plain_fields<'a>(&self, line: &'a [u8]) -> Fields<'a> {
+        let mut fields = Vec::with_capacity(self.columns.len());
+        let values = line.split(|byte| *byte == self.form.delimiter);
+        fields.extend(values.map(|raw| (raw != self.form.null.as_bytes()).then(|| raw.into())));
+        fields
+    }
+
+    fn checked<'a>(&self, fields: Fields<'a>) -> Result<Fields<'a>> {
         if let Some(missing) = self.columns.get(fields.len()) {
             return Err(bad(format!("missing data for column \"{missing}\"")));
         }
@@ -124,37 +137,34 @@ impl Reader {
         Ok(Some(whole))
     }
 
-    fn next_binary(&mut self, is_all: bool) -> Result<Option<Fields>> {
+    fn next_binary(&mut self, is_all: bool) -> Result<Option<Fields<'_>>> {
+        let cut = || if is_all { Err(bad("unexpected EOF in COPY data")) } else { Ok(None) };
+        if !self.has_begun {
+            let Some(length) = binary_head(&self.buffer)? else { return cut() };
+            (self.start, self.at, self.has_begun) = (length, length, true);
+        }
         let rest = &self.buffer[self.start..];
-        let read = if self.has_begun { binary_row(rest)? } else { binary_head(rest)? };
-        let Some((row, length)) = read else {
-            return if is_all { Err(bad("unexpected EOF in COPY data")) } else { Ok(None) };
-        };
+        if rest.is_empty() {
+            // The end need not be marked, and pgx does not.
+            return Ok(None);
+        }
+        let Some((row, length)) = binary_row(rest)? else { return cut() };
         self.start += length;
         self.at = self.start;
-        match row {
-            Some(fields) => self.checked(fields).map(Some),
-            None if self.has_begun => {
-                self.has_ended = true;
-                Ok(None)
-            }
-            None => {
-                self.has_begun = true;
-                self.next_binary(is_all)
-            }
-        }
+        self.has_ended = row.is_none();
+        row.map(|fields| self.checked(fields)).transpose()
     }
 }
 
 /// What binary data have next, and how long it is; `None` if it has not come whole.
-type Part = Option<(Option<Fields>, usize)>;
+type Part<'a> = Option<(Option<Fields<'a>>, usize)>;
 
 fn number<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at + N)?.try_into().ok()
 }
 
-/// Signature, flags, extension.
-fn binary_head(bytes: &[u8]) -> Result<Part> {
+/// Signature, flags, extension: how long they are, if they have come whole.
+fn binary_head(bytes: &[u8]) -> Result<Option<usize>> {
     let begins = bytes.len().min(SIGNATURE.len());
     if bytes[..begins] != SIGNATURE[..begins] {
         return Err(bad("COPY file signature not recognized"));
@@ -163,11 +173,11 @@ fn binary_head(bytes: &[u8]) -> Result<Part> {
         return Ok(None);
     };
     let end = SIGNATURE.len() + 8 + length as usize;
-    Ok((bytes.len() >= end).then_some((None, end)))
+    Ok((bytes.len() >= end).then_some(end))
 }
 
 /// A row, or the end mark.
-fn binary_row(bytes: &[u8]) -> Result<Part> {
+fn binary_row(bytes: &[u8]) -> Result<Part<'_>> {
     let Some(count) = number(bytes, 0).map(i16::from_be_bytes) else { return Ok(None) };
     if count == -1 {
         return Ok(Some((None, 2)));
@@ -185,13 +195,13 @@ fn binary_row(bytes: &[u8]) -> Result<Part> {
             continue;
         };
         let Some(value) = bytes.get(at..at + length) else { return Ok(None) };
-        fields.push(Some(value.to_vec()));
+        fields.push(Some(value.into()));
         at += length;
     }
     Ok(Some((Some(fields), at)))
 }
 
-fn text_fields(line: &[u8], form: &CopyForm) -> Fields {
+fn text_fields<'a>(line: &'a [u8], form: &CopyForm) -> Fields<'a> {
     let mut fields = Vec::new();
     let (mut start, mut at) = (0, 0);
     loop {
@@ -210,7 +220,10 @@ fn text_fields(line: &[u8], form: &CopyForm) -> Fields {
     }
 }
 
-fn without_backslashes(raw: &[u8]) -> Vec<u8> {
+fn without_backslashes(raw: &[u8]) -> Cow<'_, [u8]> {
+    if !raw.contains(&b'\\') {
+        return raw.into();
+    }
     let mut value = Vec::with_capacity(raw.len());
     let mut bytes = raw.iter().copied().peekable();
     while let Some(byte) = bytes.next() {
@@ -245,10 +258,10 @@ fn without_backslashes(raw: &[u8]) -> Vec<u8> {
             other => other,
         });
     }
-    value
+    value.into()
 }
 
-fn csv_fields(line: &[u8], form: &CopyForm) -> Result<Fields> {
+fn csv_fields(line: &[u8], form: &CopyForm) -> Result<Fields<'static>> {
     let mut fields = Vec::new();
     let (mut value, mut was_quoted, mut is_quoted) = (Vec::new(), false, false);
     let mut bytes = line.iter().copied().peekable();
@@ -272,7 +285,7 @@ fn csv_fields(line: &[u8], form: &CopyForm) -> Result<Fields> {
             _ => {
                 let is_null = !was_quoted && value == form.null.as_bytes();
                 let value = std::mem::take(&mut value);
-                fields.push((!is_null).then_some(value));
+                fields.push((!is_null).then_some(value.into()));
                 was_quoted = false;
                 if byte.is_none() {
                     return Ok(fields);
@@ -293,19 +306,25 @@ mod tests {
         CopyForm { format, delimiter, null: null.into(), has_header: false, quote, escape }
     }
 
+    type Row = Vec<Option<Vec<u8>>>;
+
+    fn owned(fields: Fields<'_>) -> Row {
+        fields.into_iter().map(|field| field.map(Cow::into_owned)).collect()
+    }
+
     /// All rows, however the bytes are split.
-    fn rows(form: &CopyForm, columns: usize, bytes: &[u8]) -> Result<Vec<Fields>> {
+    fn rows(form: &CopyForm, columns: usize, bytes: &[u8]) -> Result<Vec<Row>> {
         let names: Vec<String> = (0..columns).map(|n| format!("c{n}")).collect();
         let read = |piece: usize| {
             let (mut reader, mut rows) = (Reader::new(form.clone(), names.clone()), Vec::new());
             for part in bytes.chunks(piece) {
                 reader.feed(part);
                 while let Some(row) = reader.next(false)? {
-                    rows.push(row);
+                    rows.push(owned(row));
                 }
             }
             while let Some(row) = reader.next(true)? {
-                rows.push(row);
+                rows.push(owned(row));
             }
             Ok(rows)
         };
@@ -316,7 +335,7 @@ mod tests {
         whole
     }
 
-    fn some(values: &[&str]) -> Fields {
+    fn some(values: &[&str]) -> Row {
         let value = |value: &&str| (*value != "NULL").then(|| value.as_bytes().to_vec());
         values.iter().map(value).collect()
     }
@@ -349,7 +368,9 @@ mod tests {
         let binary = form(CopyFormat::Binary);
         let mut bytes = [SIGNATURE, &[0; 8]].concat();
         bytes.extend([0, 2, 0, 0, 0, 1, b'x', 0xFF, 0xFF, 0xFF, 0xFF]);
-        assert_eq!(rows(&binary, 2, &bytes).unwrap_err().message, "unexpected EOF in COPY data");
+        let cut = &bytes[..bytes.len() - 1];
+        assert_eq!(rows(&binary, 2, cut).unwrap_err().message, "unexpected EOF in COPY data");
+        assert_eq!(rows(&binary, 2, &bytes).unwrap(), [some(&["x", "NULL"])], "no end is marked");
         bytes.extend([0xFF, 0xFF]);
         assert_eq!(rows(&binary, 2, &bytes).unwrap(), [some(&["x", "NULL"])]);
         assert!(rows(&binary, 2, b"text").is_err());

@@ -7,6 +7,7 @@ use phantom_types::{BATCH_ROWS, Batch, Datum, TypeId};
 use crate::bound::{Expr, ExprKind};
 use crate::execute::op::{Operator, Progress, StepContext};
 use crate::execute::program::{Compiler, Shape};
+use crate::execute::scalar::{NoColumns, Scope};
 
 /// See the module.
 pub(in crate::execute) struct ValueRows {
@@ -53,13 +54,14 @@ pub(in crate::execute) fn values(
     let mut values = Vec::with_capacity(exprs.len());
     for expr in exprs {
         // Most of a long list are such: they need no program.
-        let known = match &expr.kind {
-            ExprKind::Const(value) => Some(value),
-            ExprKind::Param(index) => parameters.get(usize::from(*index)),
-            _ => None,
-        };
-        if let Some(value) = known.filter(|value| value.fits(expr.ty)) {
+        if let Some(value) = known(expr, parameters) {
             values.push(value.clone());
+            continue;
+        }
+        // Nor do those that are fitted into their columns.
+        let is_known = |expr: &Expr| known(expr, parameters).is_some();
+        if matches!(&expr.kind, ExprKind::Call(_, arguments) if arguments.iter().all(is_known)) {
+            values.push(Scope::new(parameters, cx.eval).value(expr, &NoColumns)?);
             continue;
         }
         let mut program = compiler.compile(expr, &shape)?;
@@ -69,4 +71,14 @@ pub(in crate::execute) fn values(
         });
     }
     Ok(values)
+}
+
+/// The value of a constant or a parameter.
+fn known<'a>(expr: &'a Expr, parameters: &'a [Datum]) -> Option<&'a Datum> {
+    let value = match &expr.kind {
+        ExprKind::Const(value) => Some(value),
+        ExprKind::Param(index) => parameters.get(usize::from(*index)),
+        _ => None,
+    };
+    value.filter(|value| value.fits(expr.ty))
 }
