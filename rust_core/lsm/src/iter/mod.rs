@@ -4,6 +4,11 @@
 //! present entries; after a step only the one that moved finds its new place, which costs one
 //! comparison while the same source goes on giving.
 
+#![expect(
+    clippy::inline_always,
+    reason = "called, they find an entry's value for who wants its key"
+)]
+
 mod level;
 mod plain;
 mod versions;
@@ -26,7 +31,7 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    #[inline]
+    #[inline(always)]
     fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
         match self {
             Self::Mem(cursor) => cursor.entry().map(|e| (e.key, e.tag, e.value)),
@@ -101,7 +106,7 @@ impl Merge {
     }
 
     /// The present entry: key, tag, value.
-    #[inline]
+    #[inline(always)]
     pub fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
         self.sources[*self.order.last()?].entry()
     }
@@ -124,6 +129,7 @@ impl Merge {
         others.checked_sub(1).is_none_or(|last| self.comes_before((key, tag), self.order[last]))
     }
 
+    #[inline(always)]
     fn comes_before(&self, entry: (&[u8], u64), other: usize) -> bool {
         let (key, tag, _) = self.sources[other].entry().expect("it is in the order");
         let order = key::compare(entry, (key, tag));

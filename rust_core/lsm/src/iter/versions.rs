@@ -78,6 +78,7 @@ impl VersionIter {
     }
 
     /// The next key in the newest version that is seen.
+    #[inline]
     #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
     pub fn next(&mut self) -> Result<Option<Version<'_>>> {
         match self.direction {

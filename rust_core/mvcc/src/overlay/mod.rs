@@ -346,6 +346,7 @@ impl ViewIter {
     ///
     /// # Errors
     /// Those of storage.
+    #[inline]
     #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, Error> {
         let is_own = loop {

@@ -373,6 +373,7 @@ impl Column {
     }
 
     /// Appends a text to a text column, without a `Datum` in between.
+    #[inline]
     pub fn push_str(&mut self, text: &str) {
         let Values::Text(values) = &mut self.values else {
             panic!("text does not fit a column of {}", self.ty)

@@ -291,6 +291,7 @@ impl<'a> Row<'a> {
         std::str::from_utf8(self.variable(index)?).map_err(|_| corrupt("has a text that is none"))
     }
 
+    #[inline]
     fn variable(&self, index: usize) -> Result<&'a [u8]> {
         let end = |index: usize| -> usize {
             if self.shape.wide {

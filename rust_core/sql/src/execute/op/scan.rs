@@ -104,8 +104,8 @@ impl Scan {
         self.is_exhausted = false;
     }
 
-    /// Adds the next row to the raw ones; whether there was one or may be another.
-    fn fetch(&mut self, cx: &StepContext<'_>) -> Result<()> {
+    /// Adds the next row to the raw ones, and of a range as many more as a batch and the step take.
+    fn fetch(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         let table = &self.parts.table;
         match &self.parts.access {
             Access::Keys(keys) => {
@@ -125,14 +125,15 @@ impl Scan {
                     self.source = Some(source);
                 }
                 let source = self.source.as_mut().expect("it was opened");
-                match source.next()? {
-                    None => self.is_exhausted = true,
-                    Some(row) => {
-                        let keep = self.parts.with_identity;
-                        let bytes = if self.reads_columns { row.bytes } else { &[] };
-                        self.raw.push(bytes, keep.then_some((row.key, row.version)));
+                while let Some(row) = source.next()? {
+                    let keep = self.parts.with_identity;
+                    let bytes = if self.reads_columns { row.bytes } else { &[] };
+                    self.raw.push(bytes, keep.then_some((row.key, row.version)));
+                    if !self.raw.has_room(self.batch_rows) || cx.take(1) == 0 {
+                        return Ok(());
                     }
                 }
+                self.is_exhausted = true;
             }
             Access::Sorted(..) | Access::Index(_) => unreachable!("`index` finds those rows"),
         }
@@ -188,10 +189,7 @@ impl Operator for Scan {
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         loop {
-            while !self.is_exhausted
-                && self.raw.ends.len() < self.batch_rows
-                && self.raw.bytes.len() < RAW_BYTES
-            {
+            while !self.is_exhausted && self.raw.has_room(self.batch_rows) {
                 if cx.take(1) == 0 {
                     self.reserve(cx)?;
                     return Ok(Progress::Yield);
@@ -223,6 +221,11 @@ fn identity_columns(of: &[Identity]) -> [Column; 2] {
 }
 
 impl RawRows {
+    fn has_room(&self, rows_max: usize) -> bool {
+        self.ends.len() < rows_max && self.bytes.len() < RAW_BYTES
+    }
+
+    #[inline]
     fn push(&mut self, bytes: &[u8], identity: Option<(&[u8], Timestamp)>) {
         self.bytes.extend_from_slice(bytes);
         self.ends.push(self.bytes.len());
