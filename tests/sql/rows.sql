@@ -163,3 +163,28 @@ SELECT * FROM unnest(ARRAY[1, 2], ARRAY['a', 'b', 'c'])
 SELECT a, b FROM unnest(ARRAY[1, 2], '{x}'::text[]) WITH ORDINALITY AS t (a, b, n) ORDER BY n DESC
 
 SELECT unnest(ARRAY[1], ARRAY[2])
+
+# Fields of the rows of a function.
+SELECT (jsonb_each('{"a": 1, "b": [2]}')).value, generate_series(1, 3), (jsonb_each('{"a": 1, "b": [2]}')).key
+
+SELECT (jsonb_each('{}')).nope
+
+SELECT 1 WHERE (jsonb_each('{}')).key = ''
+
+SELECT k, (r.keys).x, (keys).n FROM (SELECT 7 AS k, information_schema._pg_expandarray('{a,NULL,c}'::text[]) AS keys) r WHERE (keys).n > 1
+
+SELECT keys FROM (SELECT 7 AS k, information_schema._pg_expandarray('{a,NULL,c}'::text[]) AS keys) r
+
+SELECT * FROM (SELECT 7 AS k, information_schema._pg_expandarray('{a,NULL,c}'::text[]) AS keys) r
+
+SELECT * FROM information_schema._pg_expandarray('3 1'::int2vector)
+
+SELECT * FROM information_schema._pg_expandarray('{{1,2,3},{4,5,6}}'::int[])
+
+SELECT * FROM information_schema._pg_expandarray('{}'::varchar[])
+
+SELECT * FROM information_schema._pg_expandarray('{a}'::varchar[])
+
+SELECT * FROM _pg_expandarray('{1}'::int[])
+
+SELECT * FROM pg_get_keywords()

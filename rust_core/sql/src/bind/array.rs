@@ -71,6 +71,9 @@ impl Binder<'_> {
 
     /// `value[i]`, `value[i:j]`.
     pub(super) fn subscripts(&mut self, indirection: &protobuf::AIndirection) -> Result<Expr> {
+        if let Some(field) = self.field(indirection)? {
+            return Ok(field);
+        }
         let base =
             inner(indirection.arg.as_deref()).expect("the grammar gives what is looked into");
         let whole = self.expr(base)?;

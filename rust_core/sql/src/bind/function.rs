@@ -9,6 +9,7 @@ use super::coerce::{Context, casts_without_function};
 use super::names::qualified;
 use super::operator::{Unresolved, choose};
 use super::polymorphic::resolve;
+use super::rows::set_named;
 use super::{Binder, builtin, foreign, inner, strings_of};
 use crate::bound::{Expr, ExprKind};
 use crate::window_functions;
@@ -19,6 +20,7 @@ impl Binder<'_> {
         let words = strings_of(&call.funcname);
         let name = match self.at(call.location, qualified(&words, self.database()))? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
+            (_, name) if set_named(call).is_some() => name.to_owned(),
             (Some(schema), name) => {
                 self.at(call.location, self.check_schema(schema))?;
                 return Err(self.no_function_in(schema, name, call)?);
@@ -40,8 +42,8 @@ impl Binder<'_> {
         if builtin::aggregates(&name).next().is_some() {
             return self.aggregate_call(&name, &words.join("."), call);
         }
-        if catalog::set_procedures_named(&name).next().is_some() {
-            return self.listed_call(call);
+        if set_named(call).is_some() {
+            return self.listed_call(call, None);
         }
         let arguments = self.arguments(&name, call)?;
         if call.agg_star

@@ -30,6 +30,7 @@ mod distinct;
 mod enumeration;
 mod explain;
 mod expression;
+mod fields;
 mod fold;
 mod foreign;
 mod from;

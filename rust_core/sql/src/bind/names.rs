@@ -113,6 +113,7 @@ impl Binder<'_> {
                 format!("improper qualified name (too many dotted names): {}", fields.join(".")),
             )),
         };
+        let bound = bound.map_err(|error| self.unless_row(fields.last().copied(), error));
         let bound = self.at(column.location, bound)?;
         self.note_use(&bound, column.location);
         Ok(bound)
@@ -133,7 +134,7 @@ impl Binder<'_> {
     }
 
     /// The scopes that names are looked up in, the nearest first.
-    fn scopes(&self) -> impl Iterator<Item = &Scope> {
+    pub(super) fn scopes(&self) -> impl Iterator<Item = &Scope> {
         std::iter::once(&self.scope).chain(self.outer.iter().rev().map(|level| &level.scope))
     }
 
@@ -242,7 +243,10 @@ fn figure(node: &Node) -> Option<(String, bool)> {
             }
             Some(("case".to_owned(), false))
         }
-        Node::AIndirection(of) => inner(of.arg.as_deref()).and_then(figure),
+        Node::AIndirection(of) => match strings_of(&of.indirection).last() {
+            Some(field) => strong(field),
+            None => inner(of.arg.as_deref()).and_then(figure),
+        },
         Node::AArrayExpr(_) => strong("array"),
         Node::CoalesceExpr(_) => strong("coalesce"),
         Node::SubLink(link) => match link.sub_link_type() {

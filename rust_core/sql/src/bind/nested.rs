@@ -2,9 +2,10 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::Binder;
+use super::fields::with_fields;
 use super::rows::Listed;
 use super::scope::{Range, RangeColumn, Scope};
-use super::{Binder, inner};
 use crate::bound::{Aggregate, DERIVED, Derived, JoinTree, Nested, Query, Rows, Target, Window};
 use pg_query::protobuf::{self, node::Node};
 
@@ -104,7 +105,7 @@ impl Binder<'_> {
         &mut self,
         range: &protobuf::RangeSubselect,
     ) -> Result<(JoinTree, Scope)> {
-        let node = inner(range.subquery.as_deref()).expect("the grammar gives a query");
+        let node = &*with_fields(range);
         let Selected { query, columns } = if range.lateral {
             self.looking_back(|binder| binder.inner_select(node, true))?
         } else {

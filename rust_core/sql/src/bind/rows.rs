@@ -8,7 +8,8 @@ use std::borrow::Cow;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, JoinType};
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_types::{NO_TYPMOD, TypeId, catalog};
+use phantom_types::catalog::{self, SetProcedure};
+use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::coerce::Context;
 use super::expression::location_of;
@@ -40,11 +41,16 @@ pub(super) fn looks_back(node: &protobuf::Node) -> bool {
     }
 }
 
+/// The function that returns rows which a call names; any of its overloads.
+pub(super) fn set_named(call: &protobuf::FuncCall) -> Option<&'static SetProcedure> {
+    let mut words = strings_of(&call.funcname);
+    let (name, schema) = (words.pop()?, words.pop().unwrap_or("pg_catalog"));
+    catalog::set_procedures_named(name).find(|row| row.schema() == schema)
+}
+
 /// Whether a call is of a function that returns rows.
 fn is_set(node: &Node) -> bool {
-    let Node::FuncCall(call) = node else { return false };
-    let name = strings_of(&call.funcname).last().copied();
-    name.is_some_and(|name| catalog::set_procedures_named(name).next().is_some())
+    matches!(node, Node::FuncCall(call) if set_named(call).is_some())
 }
 
 /// The functions that a call in FROM stands for: `unnest` of several arrays is one of each.
@@ -229,8 +235,13 @@ impl Binder<'_> {
         Ok((SetCall { procedure: row.oid, arguments: coerced, types: columns }, names))
     }
 
-    /// A function that returns rows, where a value is wanted: in a select list.
-    pub(super) fn listed_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
+    /// A function that returns rows, where a value is wanted: in a select list. Of several columns one
+    /// `field` is wanted.
+    pub(super) fn listed_call(
+        &mut self,
+        call: &protobuf::FuncCall,
+        field: Option<usize>,
+    ) -> Result<Expr> {
         if self.inside_aggregate {
             let message = "aggregate function calls cannot contain set-returning function calls";
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
@@ -240,10 +251,11 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
         }
         let (call_of, names) = self.without_sets("each other", |binder| binder.set_call(call))?;
-        let ([ty], [_]) = (call_of.types.as_slice(), names.as_slice()) else {
+        if field.is_none() && names.len() > 1 {
             return Err(self.unsupported(call.location, "a row value"));
-        };
-        let ty = *ty;
+        }
+        let field = field.unwrap_or(0);
+        let ty = *call_of.types.get(field).expect("overloads have the same columns");
         if self.listed.is_none() {
             let relation = DERIVED + self.next_derived;
             self.next_derived += 1;
@@ -254,12 +266,13 @@ impl Binder<'_> {
         let listed = self.listed.as_mut().expect("it was just put there");
         let relation = listed.relation;
         let known = listed.calls.iter().position(|known| *known == call_of);
-        let at = known.unwrap_or(listed.calls.len());
+        let before = listed.calls.iter().take(known.unwrap_or(usize::MAX));
+        let at = before.map(|call| call.types.len()).sum::<usize>() + field;
         if known.is_none() {
-            listed.calls.push(call_of);
             let name = strings_of(&call.funcname).last().copied().unwrap_or_default();
             let range = self.ranges.get_mut(&relation).expect("it was made with the list");
-            range.columns.push(column(name, ty, NO_TYPMOD));
+            range.columns.extend(call_of.types.iter().map(|ty| column(name, *ty, NO_TYPMOD)));
+            listed.calls.push(call_of);
         }
         let attnum = u16::try_from(at + 1).map_err(|_| {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, call.location, "too many functions")

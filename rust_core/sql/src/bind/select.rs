@@ -7,6 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{TypeId, codec};
 
 use super::expression::location_of;
+use super::fields::row_of;
 use super::grouping::Keys;
 use super::locking::refuse_locking;
 use super::names::column_name;
@@ -233,6 +234,9 @@ impl Binder<'_> {
             }
         }
         for (name, expr) in columns {
+            if row_of(&name).is_some() {
+                return Err(self.unsupported(column.location, "a row value"));
+            }
             self.note_use(&expr, column.location);
             let origin = self.origin(&expr);
             targets.push(Target { expr, name, hidden: false, origin });

@@ -135,6 +135,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("lock_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
     setting("maintenance_work_mem", Kind::Integer(1024, INT_MAX, Unit::Kilobytes), "65536"),
     setting("max_identifier_length", Kind::Fixed, "63"),
+    setting("max_index_keys", Kind::Fixed, "32"),
     setting("max_parallel_maintenance_workers", Kind::Integer(0, 1024, Unit::None), "2"),
     setting("max_parallel_workers", Kind::Integer(0, 1024, Unit::None), "8"),
     setting("max_parallel_workers_per_gather", Kind::Integer(0, 1024, Unit::None), "2"),
@@ -217,7 +218,7 @@ const FOREIGN: &str = "
     log_startup_progress_interval log_statement log_statement_sample_rate log_statement_stats
     log_temp_files log_timezone log_transaction_sample_rate log_truncate_on_rotation
     logging_collector logical_decoding_work_mem maintenance_io_concurrency max_connections
-    max_files_per_process max_function_args max_index_keys max_locks_per_transaction
+    max_files_per_process max_function_args max_locks_per_transaction
     max_logical_replication_workers max_pred_locks_per_page max_pred_locks_per_relation
     max_pred_locks_per_transaction max_prepared_transactions max_replication_slots
     max_slot_wal_keep_size max_stack_depth max_standby_archive_delay max_standby_streaming_delay

@@ -2,10 +2,10 @@
 
 use phantom_agg::AGGREGATES;
 use phantom_base::Result;
-use phantom_types::TypeId;
 use phantom_types::catalog::{
     FIRST_OF_OURS, OPERATORS, PROCEDURES, SET_PROCEDURES, SetProcedure, Volatility,
 };
+use phantom_types::{SCHEMAS, TypeId};
 
 use super::rows::{Cell, Rows};
 use crate::catalog::CatalogSnapshot;
@@ -66,6 +66,8 @@ fn returning_rows(row: &SetProcedure, rows: &mut Rows) -> Result<()> {
         ("proargtypes", types(row.args)),
         ("prosrc", row.name.into()),
     ];
+    let schema = SCHEMAS.iter().find(|(_, name)| *name == row.schema());
+    values.extend(schema.map(|(oid, _)| ("pronamespace", (*oid).into())));
     values.push(match row.columns {
         [(_, ty)] => ("prorettype", (*ty).into()),
         _ => ("prorettype", RECORD.into()),

@@ -6,6 +6,7 @@ use crate::functions::arrays::TEXT_TO_ARRAY;
 use crate::functions::json::rows as json;
 use crate::functions::regex;
 use crate::functions::sets::{self, RowsFn};
+use crate::registered::keywords::KEYWORDS;
 
 /// A row of `pg_proc` with `proretset`.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +25,13 @@ pub struct SetProcedure {
     pub volatility: Volatility,
     /// Makes its rows.
     pub rows: RowsFn,
+}
+
+impl SetProcedure {
+    /// The schema that it is in.
+    pub fn schema(&self) -> &'static str {
+        if self.name.starts_with("_pg_") { "information_schema" } else { "pg_catalog" }
+    }
 }
 
 const fn set(
@@ -52,6 +60,10 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(1069, "generate_series", &[T::INT8, T::INT8], &[("", T::INT8)], sets::GENERATE_SERIES),
     set(1191, "generate_subscripts", &[T::ANYARRAY, T::INT4, T::BOOL], &[("", T::INT4)], sets::GENERATE_SUBSCRIPTS),
     set(1192, "generate_subscripts", &[T::ANYARRAY, T::INT4], &[("", T::INT4)], sets::GENERATE_SUBSCRIPTS),
+    SetProcedure {
+        volatility: Volatility::Stable,
+        ..set(1686, "pg_get_keywords", &[], &[("word", T::TEXT), ("catcode", T::CHAR), ("barelabel", T::BOOL), ("catdesc", T::TEXT), ("baredesc", T::TEXT)], KEYWORDS)
+    },
     set(2289, "pg_options_to_table", &[T::TEXT_ARRAY], &[("option_name", T::TEXT), ("option_value", T::TEXT)], sets::OPTIONS),
     set(2331, "unnest", &[T::ANYARRAY], &[("", T::ANYELEMENT)], sets::UNNEST),
     set(2763, "regexp_matches", &[T::TEXT, T::TEXT], &[("", T::TEXT_ARRAY)], regex::REGEXP_MATCHES),
@@ -84,6 +96,7 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
         strict: false,
         ..set(6161, "string_to_table", &[T::TEXT, T::TEXT, T::TEXT], KEYS, |types, of, cx| sets::elements(TEXT_TO_ARRAY, types, of, cx))
     },
+    set(13_208, "_pg_expandarray", &[T::ANYARRAY], &[("x", T::ANYELEMENT), ("n", T::INT4)], sets::EXPAND_ARRAY),
 ];
 
 /// The function that returns rows and has this OID.

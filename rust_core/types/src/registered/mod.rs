@@ -4,6 +4,7 @@
 //! Types and functions are known here; relations are asked of a `Relations`, which stands in the
 //! session's format. What has no name is printed as its number.
 
+pub(crate) mod keywords;
 mod labels;
 mod read;
 mod right;
@@ -482,27 +483,8 @@ impl PartialEq for Dictionary {
 pub fn quoted(name: &str) -> String {
     let is_plain = name.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
         && name.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'_')
-        && !is_reserved(name);
+        && !keywords::is_reserved(name);
     if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
-}
-
-/// Words of PostgreSQL 15's grammar that are no names, or not everywhere.
-const RESERVED: &str = " all analyse analyze and any array as asc asymmetric authorization between \
-    bigint binary bit boolean both case cast char character check coalesce collate collation column \
-    concurrently constraint create cross current_catalog current_date current_role current_schema \
-    current_time current_timestamp current_user dec decimal default deferrable desc distinct do else \
-    end except exists extract false fetch float for foreign freeze from full grant greatest group \
-    grouping having ilike in initially inner inout int integer intersect interval into is isnull join \
-    lateral leading least left like limit localtime localtimestamp national natural nchar none \
-    normalize not notnull null nullif numeric offset on only or order out outer overlaps overlay \
-    placing position precision primary real references returning right row select session_user setof \
-    similar smallint some substring symmetric table tablesample then time timestamp to trailing treat \
-    trim true union unique user using values varchar variadic verbose when where window with \
-    xmlattributes xmlconcat xmlelement xmlexists xmlforest xmlnamespaces xmlparse xmlpi xmlroot \
-    xmlserialize xmltable ";
-
-fn is_reserved(name: &str) -> bool {
-    RESERVED.contains(&format!(" {name} "))
 }
 
 /// Appends what an OID is called.

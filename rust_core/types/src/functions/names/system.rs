@@ -27,7 +27,10 @@ pub(crate) const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
 });
 pub(crate) const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, _| {
     let oid = oid_of(&arguments[0])?;
-    Ok(known(catalog::procedure(oid).is_some() || catalog::set_procedure(oid).is_some()))
+    Ok(match catalog::set_procedure(oid) {
+        Some(row) => Datum::Bool(row.schema() == "pg_catalog"),
+        None => known(catalog::procedure(oid).is_some()),
+    })
 });
 pub(crate) const OPERATOR_IS_VISIBLE: Kernel =
     Kernel::scalar(|arguments, _| Ok(known(catalog::operator(oid_of(&arguments[0])?).is_some())));

@@ -7,7 +7,7 @@ use std::ops::Range;
 use phantom_base::Result;
 
 use crate::functions::arrays;
-use crate::{Column, Datum, EvalContext, Kernel, TypeId};
+use crate::{Batch, Column, Datum, EvalContext, Kernel, TypeId};
 pub(crate) use series::{
     GENERATE_SERIES, GENERATE_SERIES_NUMERIC, GENERATE_SERIES_TIMESTAMP,
     GENERATE_SERIES_TIMESTAMPTZ, GENERATE_SUBSCRIPTS,
@@ -93,4 +93,19 @@ pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
     let elements = arrays::array(&arguments[0]).map(|array| array.elements().clone());
     let elements = elements.unwrap_or_else(|| Column::new(types[0]));
     Ok(Whole::of(vec![elements.relabel(types[0])]))
+};
+
+/// `information_schema._pg_expandarray(array)`: what each first subscript alone finds, which in an array of
+/// several dimensions is NULL, and its place, from 1 on.
+pub(crate) const EXPAND_ARRAY: RowsFn = |types, arguments, _| {
+    let mut rows = Batch::with_types(types);
+    if let Some(array) = arrays::array(&arguments[0]) {
+        let dimensions = array.dimensions();
+        for (at, place) in (1..=dimensions.first().map_or(0, |first| first.length)).enumerate() {
+            let element =
+                if dimensions.len() == 1 { array.elements().datum(at) } else { Datum::Null };
+            rows.push_row(&[element, Datum::Int4(place)]);
+        }
+    }
+    Ok(Whole::of(rows.into_columns()))
 };
