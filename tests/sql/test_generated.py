@@ -4,6 +4,7 @@ Types are kept, so that most statements mean something; values lie at edges, so 
 failure of the test names its seed and its statement.
 """
 
+import os
 import random
 from collections.abc import Callable
 
@@ -15,7 +16,8 @@ from phantomdb.client.processes import NodeProcess
 
 #: Statements of one seed: a few seconds for all seeds.
 STATEMENTS = 150
-SEEDS = range(8)
+FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
+SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("PHANTOM_SEEDS", "8")))
 DEPTH_MAX = 4
 
 COLUMNS = {
