@@ -1,6 +1,6 @@
 """Run clients of other languages beside PostgreSQL 15, on each node of a cluster: they print alike.
 
-    ci/clients
+    ci/conformance
 
 Each program takes a port and prints what it is told while a table is dropped and made anew with
 another type under its prepared statements. pgjdbc must not be told of an error at all. Then each
