@@ -6,11 +6,15 @@ Each program takes a port and prints what it is told while a table is dropped an
 another type under its prepared statements. pgjdbc must not be told of an error at all. Then each
 does the same on nodes with certificates that trust nobody without one: it gets a folder with its
 own, looks who the node is, and prints what it has printed before.
+
+A second program of each driver does what applications do, in a fresh database with the tables of
+`application.sql`: transactions, batches, portals, types, COPY, errors, questions about the catalog.
 """
 
 import shutil
 import subprocess
 import sys
+from difflib import unified_diff
 from itertools import zip_longest
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,6 +22,7 @@ from tempfile import TemporaryDirectory
 HERE = Path(__file__).parent
 sys.path.insert(0, str(HERE.parent))
 
+import psycopg  # noqa: E402  # As below.
 from cryptography.hazmat.primitives import serialization  # noqa: E402  # As below.
 from kit.certified import Made, certified_cluster, made_certificates  # noqa: E402  # As below.
 from kit.cluster import running_cluster  # noqa: E402  # `kit` lies beside this folder.
@@ -28,12 +33,18 @@ FETCH_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-depend
 #: How each program is built, and run before its port.
 PROGRAMS: dict[str, tuple[list[str], list[str]]] = {
     "node": (["npm", "ci", "--silent", "--no-audit", "--no-fund"], ["node", "becomes.js"]),
-    "go": (["go", "build", "-o", "becomes", "."], ["./becomes"]),
+    "go": (["go", "build", "-o", "bin/", "./..."], ["bin/clients"]),
     "java": (
         ["mvn", "-q", "-B", FETCH_JARS, "-DoutputDirectory=lib"],
         ["java", "-cp", "lib/*", "Becomes.java"],
     ),
     "psql": (["true"], ["./becomes.sh"]),
+}
+#: How each application is run before its port; it is built with the program beside it.
+APPLICATIONS = {
+    "node": ["node", "application.js"],
+    "go": ["bin/application"],
+    "java": ["java", "-cp", "lib/*", "Application.java"],
 }
 #: Programs whose driver hides that a statement had to be prepared again.
 HEALING = frozenset({"java"})
@@ -66,6 +77,36 @@ def differing(
     return differ
 
 
+def said_by_application(top: Path, name: str, port: int) -> list[str]:
+    """Return the lines that an application prints in a database of its own."""
+    server = f"host=127.0.0.1 port={port} user=postgres"
+    with psycopg.connect(server, autocommit=True) as outside:
+        outside.execute("CREATE DATABASE application")
+        try:
+            with psycopg.connect(server, dbname="application") as db:
+                db.execute((HERE / "application.sql").read_bytes())
+            return said(APPLICATIONS[name], top / name, port, None)
+        finally:
+            outside.execute("DROP DATABASE application WITH (FORCE)")
+
+
+def differing_applications(top: Path, oracle: int, ports: list[int]) -> int:
+    """Run all applications on each node; how many runs do not print what they do on PostgreSQL."""
+    differ = 0
+    for name in APPLICATIONS:
+        wanted = said_by_application(top, name, oracle)
+        failed = [line for line in wanted if "FAILED" in line]
+        assert not failed, f"the application itself is wrong: {failed}"
+        assert sum("40001" in line for line in wanted) == 2, "two levels refuse a lost update"
+        for port in ports:
+            found = said_by_application(top, name, port)
+            lines = unified_diff(wanted, found, "PostgreSQL", "PhantomDB", n=0, lineterm="")
+            differ += found != wanted
+            head = f"application in {name}, port {port}: {len(found)} lines"
+            sys.stdout.write("\n".join([head, *lines, ""]))
+    return differ
+
+
 def certificate(made: Made, role: str) -> Path:
     """Return the folder of a client, with the key as Java reads it too."""
     folder = Path(made.client(role)["sslkey"]).parent
@@ -88,6 +129,7 @@ def main() -> None:
         with running_cluster(top / "cluster", nodes=3) as cluster:
             for node in cluster.nodes:
                 differ += differing(top, wanted, node.pg.port)
+            differ += differing_applications(top, oracle, [node.pg.port for node in cluster.nodes])
         made = made_certificates(top / "certificates")
         own = certificate(made, "postgres")
         with certified_cluster(top / "encrypted", made, "--distrust-loopback", nodes=3) as nodes:
