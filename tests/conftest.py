@@ -9,10 +9,11 @@ from pathlib import Path
 
 import hypothesis
 import pytest
+from _pytest.runner import runtestprotocol
 
 sys.path.append(str(Path(__file__).parent))
 
-from kit.cluster import running_cluster
+from kit.cluster import running_cluster, terms
 from kit.servers import has_postgres, postgres
 
 from phantomdb.client.processes import Cluster, NodeProcess
@@ -60,3 +61,39 @@ def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster
     """Run three nodes for all tests that do them no harm."""
     with running_cluster(tmp_path_factory.mktemp("three"), nodes=3) as cluster:
         yield cluster
+
+
+#: For each run of a test so far, whether leaders were elected during it.
+ELECTIONS = pytest.StashKey[list[bool]]()
+#: What fails so often is the cause of its elections.
+RUNS_MAX = 3
+
+
+@pytest.fixture
+def steady_cluster(request: pytest.FixtureRequest, shared_cluster: Cluster) -> Iterator[Cluster]:
+    """Give the shared cluster to a test that is not about leaders, and leaves nothing behind.
+
+    On a starved machine leaders change (`kit.steady`), and a whole program such as psql cannot
+    repeat the one statement. So the test runs again if it has failed *and* a term has changed.
+    """
+    before = terms(shared_cluster)
+    yield shared_cluster
+    request.node.stash[ELECTIONS][-1] = terms(shared_cluster) != before
+
+
+def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
+    """Run a test that has `steady_cluster`, and report its last run; others are left to pytest."""
+    if "steady_cluster" not in getattr(item, "fixturenames", ()):
+        return None
+    elections = item.stash.setdefault(ELECTIONS, [])
+    elections.append(False)
+    item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
+    reports = runtestprotocol(item, log=False, nextitem=nextitem)
+    if any(report.failed for report in reports) and elections[-1] and len(elections) < RUNS_MAX:
+        item.config.get_terminal_writer().line(f"\n{item.nodeid}: failed in an election; again")
+        # Through the hook, so that this run has a timeout of its own.
+        return item.ihook.pytest_runtest_protocol(item=item, nextitem=nextitem)
+    for report in reports:
+        item.ihook.pytest_runtest_logreport(report=report)
+    item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
+    return True

@@ -133,3 +133,11 @@ def wait_caught_up(cluster: Cluster, node: NodeProcess, *, seconds: float = WAIT
         lambda: view.look(asked.admin, LOOK_S).lag(node.name) == 0,
         seconds=seconds,
     )
+
+
+def terms(cluster: Cluster) -> list[int]:
+    """Return the term of each group, once it has a leader."""
+    return [
+        view.ask(leader_of(cluster, group).admin, WAIT_S).group(group).term
+        for group in (SYSTEM_GROUP, ROWS_GROUP)
+    ]

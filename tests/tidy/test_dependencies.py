@@ -44,6 +44,7 @@ OPTIONAL = {"licence_exception", "named_in", "why_several", "released"}
 USES = {"run", "demo", "test", "lint", "build", "data"}
 #: Names of modules that are not those of their packages.
 MODULES = {
+    "_pytest": "pytest",
     "md5": "md-5",
     "prometheus_client": "prometheus-client",
     "pytest_benchmark": "pytest-benchmark",

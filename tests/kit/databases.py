@@ -1,0 +1,76 @@
+"""A database of a test's own on a shared server: it finds nothing there, and leaves nothing."""
+
+import asyncio
+import subprocess
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+import asyncpg
+import psycopg
+import sqlalchemy as sa
+from kit.cluster import STATEMENT_S
+from kit.steady import settled
+
+Connection = psycopg.Connection[Any]
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Database:
+    """A database as one server gives it, and each client's way there."""
+
+    port: int
+    name: str
+
+    @property
+    def url(self) -> str:
+        return f"postgresql://postgres@127.0.0.1:{self.port}/{self.name}?sslmode=disable"
+
+    def connect(self) -> Connection:
+        """Return a session of psycopg that commits each statement by itself."""
+        return psycopg.connect(self.url, autocommit=True)
+
+    def begun(self) -> Connection:
+        """Return a session of psycopg as it is: a transaction begins with the first statement."""
+        return psycopg.connect(self.url)
+
+    def engine(self) -> sa.Engine:
+        """Return an engine of SQLAlchemy, which wants to be disposed of."""
+        return sa.create_engine(sa.make_url(self.url).set(drivername="postgresql+psycopg"))
+
+    def by_asyncpg(self, ask: Callable[[asyncpg.Connection], Awaitable[T]]) -> T:
+        """Return what `ask` makes of a session of asyncpg."""
+
+        async def run() -> T:
+            connection = await asyncpg.connect(self.url)
+            try:
+                return await ask(connection)
+            finally:
+                await connection.close()
+
+        return asyncio.run(run())
+
+    def psql(self, *arguments: str) -> tuple[int, str, str]:
+        """Run psql; returns its exit code, its output and its errors."""
+        run = ["psql", "-X", "-d", self.url, *arguments]
+        done = subprocess.run(run, check=False, capture_output=True, text=True, timeout=STATEMENT_S)
+        return done.returncode, done.stdout, done.stderr
+
+
+@contextmanager
+def fresh_database(port: int, name: str = "fresh") -> Iterator[Database]:
+    """Make an empty database; afterwards it is dropped, whoever is still in it."""
+
+    def run(*statements: str) -> None:
+        with Database(port, "postgres").connect() as db:
+            for sql in statements:
+                db.execute(sql)
+
+    drop = f"DROP DATABASE IF EXISTS {name} WITH (FORCE)"
+    settled(lambda: run(drop, f"CREATE DATABASE {name}"))
+    try:
+        yield Database(port, name)
+    finally:
+        settled(lambda: run(drop))
