@@ -1,19 +1,15 @@
 """Enumerated types in the hands of SQLAlchemy, psycopg and asyncpg: as with PostgreSQL 15."""
 
-import asyncio
 import enum
-from collections.abc import Iterator
 
 import asyncpg
 import psycopg
 import pytest
 import sqlalchemy as sa
-from kit.cluster import ROWS_GROUP, leader_of
+from kit.databases import Database
 from psycopg.types.enum import EnumInfo, register_enum
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
-
-from phantomdb.client.processes import Cluster, NodeProcess
 
 
 class Mood(enum.Enum):
@@ -40,19 +36,8 @@ class Person(Base):
     )
 
 
-@pytest.fixture(params=["postgresql", "one node", "a follower of three"])
-def port(
-    request: pytest.FixtureRequest, oracle: int, shared_node: NodeProcess, shared_cluster: Cluster
-) -> int:
-    """Give each server in turn."""
-    leader = leader_of(shared_cluster, ROWS_GROUP)
-    follower = next(node for node in shared_cluster.nodes if node is not leader)
-    ports = {"postgresql": oracle, "one node": shared_node.pg.port}
-    return ports.get(request.param, follower.pg.port)
-
-
-def test_sqlalchemy_makes_reads_and_drops_them(port: int) -> None:
-    engine = sa.create_engine(f"postgresql+psycopg://postgres@127.0.0.1:{port}/postgres")
+def test_sqlalchemy_makes_reads_and_drops_them(database: Database) -> None:
+    engine = database.engine()
     try:
         Base.metadata.create_all(engine)
         Base.metadata.create_all(engine)
@@ -74,26 +59,24 @@ def test_sqlalchemy_makes_reads_and_drops_them(port: int) -> None:
         column = next(it for it in inspector.get_columns("enum_people") if it["name"] == "mood")
         assert isinstance(column["type"], postgresql.ENUM)
         assert (column["type"].name, column["type"].enums) == ("person_mood", own["labels"])
-    finally:
         Base.metadata.drop_all(engine)
         assert "person_mood" not in [it["name"] for it in sa.inspect(engine).get_enums()]
+    finally:
         engine.dispose()
 
 
 @pytest.fixture
-def typed(port: int) -> Iterator[int]:
+def typed(database: Database) -> Database:
     """Make a type, and a table with a column of it."""
-    with psycopg.connect(host="127.0.0.1", port=port, user="postgres", autocommit=True) as db:
+    with database.connect() as db:
         db.execute("CREATE TYPE driver_mood AS ENUM ('sad', 'ok', 'happy')")
         db.execute("CREATE TABLE driver_moods (now driver_mood PRIMARY KEY, ever driver_mood[])")
-        yield port
-        db.execute("DROP TABLE driver_moods")
-        db.execute("DROP TYPE driver_mood")
+    return database
 
 
 @pytest.mark.parametrize("binary", [False, True])
-def test_psycopg_knows_one_that_it_is_told_of(typed: int, *, binary: bool) -> None:
-    with psycopg.connect(host="127.0.0.1", port=typed, user="postgres", autocommit=True) as db:
+def test_psycopg_knows_one_that_it_is_told_of(typed: Database, *, binary: bool) -> None:
+    with typed.connect() as db:
         info = EnumInfo.fetch(db, "driver_mood")
         assert info is not None
         assert list(info.labels) == ["sad", "ok", "happy"]
@@ -109,23 +92,19 @@ def test_psycopg_knows_one_that_it_is_told_of(typed: int, *, binary: bool) -> No
             cursor.execute("SELECT %s::driver_mood", ["nix"])
 
 
-def test_asyncpg_finds_out_by_itself(typed: int) -> None:
-    async def use() -> None:
-        db = await asyncpg.connect(host="127.0.0.1", port=typed, user="postgres")
-        try:
-            insert = "INSERT INTO driver_moods VALUES ($1, $2)"
-            await db.execute(insert, "ok", ["happy", None, "sad"])
-            await db.execute(insert, "sad", [])
-            rows = await db.fetch("SELECT * FROM driver_moods ORDER BY now")
-            assert [tuple(row) for row in rows] == [("sad", []), ("ok", ["happy", None, "sad"])]
-            wanted = "SELECT now FROM driver_moods WHERE now = ANY ($1::driver_mood[])"
-            assert await db.fetchval(wanted, ["ok", "happy"]) == "ok"
-            with pytest.raises(asyncpg.InvalidTextRepresentationError):
-                await db.execute(insert, "nix", [])
-            copied = await db.copy_records_to_table("driver_moods", records=[("happy", ["ok"])])
-            assert copied == "COPY 1"
-            assert await db.fetchval("SELECT max(now) FROM driver_moods") == "happy"
-        finally:
-            await db.close()
+def test_asyncpg_finds_out_by_itself(typed: Database) -> None:
+    async def use(db: asyncpg.Connection) -> None:
+        insert = "INSERT INTO driver_moods VALUES ($1, $2)"
+        await db.execute(insert, "ok", ["happy", None, "sad"])
+        await db.execute(insert, "sad", [])
+        rows = await db.fetch("SELECT * FROM driver_moods ORDER BY now")
+        assert [tuple(row) for row in rows] == [("sad", []), ("ok", ["happy", None, "sad"])]
+        wanted = "SELECT now FROM driver_moods WHERE now = ANY ($1::driver_mood[])"
+        assert await db.fetchval(wanted, ["ok", "happy"]) == "ok"
+        with pytest.raises(asyncpg.InvalidTextRepresentationError):
+            await db.execute(insert, "nix", [])
+        copied = await db.copy_records_to_table("driver_moods", records=[("happy", ["ok"])])
+        assert copied == "COPY 1"
+        assert await db.fetchval("SELECT max(now) FROM driver_moods") == "happy"
 
-    asyncio.run(use())
+    typed.by_asyncpg(use)

@@ -11,32 +11,22 @@ import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
-from kit.cluster import ROWS_GROUP, leader_of
+from kit.databases import Database
 from kit.models import Base, Kind, Post, Tag, User, posts_tags
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.orm import Session, joinedload, selectinload
 
-from phantomdb.client.processes import Cluster, NodeProcess
 
-
-def engine_of(port: int) -> sa.Engine:
-    """Connect as people do."""
-    return sa.create_engine(f"postgresql+psycopg://postgres@127.0.0.1:{port}/postgres")
-
-
-@pytest.fixture(params=["postgresql", "one node", "a follower of three"])
-def engine(
-    request: pytest.FixtureRequest, oracle: int, shared_node: NodeProcess, shared_cluster: Cluster
-) -> Iterator[sa.Engine]:
+@pytest.fixture
+def engine(database: Database) -> Iterator[sa.Engine]:
     """Make the tables of the models, which are empty."""
-    leader = leader_of(shared_cluster, ROWS_GROUP)
-    follower = next(node for node in shared_cluster.nodes if node is not leader)
-    ports = {"postgresql": oracle, "one node": shared_node.pg.port}
-    engine = engine_of(ports.get(request.param, follower.pg.port))
-    Base.metadata.create_all(engine)
-    yield engine
-    Base.metadata.drop_all(engine)
-    engine.dispose()
+    engine = database.engine()
+    try:
+        Base.metadata.create_all(engine)
+        yield engine
+        Base.metadata.drop_all(engine)
+    finally:
+        engine.dispose()
 
 
 @pytest.fixture
@@ -111,10 +101,8 @@ def test_alembic_finds_nothing_to_do_and_then_what_there_is(engine: sa.Engine) -
         table.to_metadata(later)
     later.tables["users"].append_column(sa.Column("age", sa.Integer))
     later.tables["users"].c.name.type = sa.String(40)
-    own = {"include_name": lambda name, kind, _: kind != "table" or name in later.tables}
     with engine.connect() as connection:
-        # Other tests have tables there as well.
-        context = MigrationContext.configure(connection, opts=own)
+        context = MigrationContext.configure(connection)
         assert compare_metadata(context, Base.metadata) == []
         found: list[Any] = compare_metadata(context, later)
         kinds = [it[0] if isinstance(it, tuple) else it[0][0] for it in found]

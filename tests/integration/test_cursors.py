@@ -1,84 +1,12 @@
-"""Results that drivers read in pieces, while they do other things: as PostgreSQL 15 gives them."""
+"""Cursors and portals at their edges: memory, locks, transactions that fail."""
 
-import asyncio
 from typing import Any
 
-import asyncpg
 import psycopg
 import pytest
 from kit.frontend import SYNC, Frontend, bind, execute, parse
 
 from phantomdb.client.processes import NodeProcess
-
-ROWS = 5_000
-
-
-def by_psycopg(port: int) -> object:
-    """Read two server-side cursors in turns and update what one of them reads."""
-    at: dict[str, Any] = {
-        "host": "127.0.0.1",
-        "port": port,
-        "user": "postgres",
-        "dbname": "postgres",
-    }
-    seen: list[object] = []
-    with psycopg.connect(**at) as connection:
-        connection.execute("CREATE TABLE pieces (k int PRIMARY KEY, v text)")
-        fill = "INSERT INTO pieces SELECT n, 'v' || n FROM generate_series(1, %s::int) n"
-        connection.execute(fill, (ROWS,))
-        with (
-            connection.cursor(name="all rows") as every,
-            connection.cursor(name="some", binary=True) as some,
-        ):
-            every.itersize = 700
-            every.execute("SELECT * FROM pieces ORDER BY k")
-            some.execute("SELECT k FROM pieces WHERE k %% %s = 0 ORDER BY k", (1_000,))
-            seen += [every.description, some.description]
-            for k, v in every:
-                if k % 1_000 == 0:
-                    connection.execute("UPDATE pieces SET v = 'new' WHERE k >= %s", (k,))
-                    seen += [(k, v), some.fetchone()]
-            some.scroll(1)
-            seen += [some.fetchall(), every.fetchone()]
-        with connection.cursor(name="kept", withhold=True) as kept:
-            kept.execute("SELECT k FROM pieces WHERE k < 6 ORDER BY k")
-            connection.commit()
-            seen += [kept.fetchmany(2), kept.fetchall()]
-        connection.rollback()
-        connection.execute("DROP TABLE pieces")
-    return seen
-
-
-async def by_asyncpg(port: int) -> object:
-    """Read two portals in turns, skip rows of one, and ask for something else between them."""
-    at = {"host": "127.0.0.1", "port": port, "user": "postgres", "database": "postgres"}
-    connection = await asyncpg.connect(**at, ssl=False)
-    seen: list[object] = []
-    try:
-        async with connection.transaction():
-            first = await connection.cursor("SELECT n FROM generate_series(1, 9000) n")
-            second = await connection.cursor("SELECT -n FROM generate_series(1, $1::int) n", 3_000)
-            seen.append(await first.forward(3))
-            for _ in range(3):
-                seen += [[tuple(row) for row in await it.fetch(1_500)] for it in (first, second)]
-                seen.append(await connection.fetchval("SELECT 1"))
-            async with connection.transaction():
-                seen.append(await first.forward(100))
-                seen.append(await second.fetchrow())
-            seen.append(len(await first.fetch(100_000)))
-            async for row in connection.cursor("SELECT n FROM generate_series(1, 120) n"):
-                seen += [tuple(row), await connection.fetchval("SELECT $1::int", row[0])]
-    finally:
-        await connection.close()
-    return seen
-
-
-def test_psycopg_reads_cursors_in_turns(oracle: int, shared_node: NodeProcess) -> None:
-    assert repr(by_psycopg(shared_node.pg.port)) == repr(by_psycopg(oracle))
-
-
-def test_asyncpg_reads_portals_in_turns(oracle: int, shared_node: NodeProcess) -> None:
-    assert asyncio.run(by_asyncpg(shared_node.pg.port)) == asyncio.run(by_asyncpg(oracle))
 
 
 def test_rows_that_wait_for_their_cursor_are_within_the_memory_of_statements(

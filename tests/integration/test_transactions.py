@@ -1,13 +1,11 @@
-"""Transactions as drivers make them, and what becomes of one whose client or leader is lost."""
+"""Transactions on the wire, large ones, and what becomes of one whose client or leader is lost."""
 
-import asyncio
 import socket
 import struct
 from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any
 
-import asyncpg
 import psycopg
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, session
@@ -16,7 +14,6 @@ from kit.frontend import FLUSH, SYNC, Frontend, bind, execute, parse, query
 from phantomdb.client.processes import Cluster, NodeProcess
 
 Connection = psycopg.Connection[Any]
-INSERT = "INSERT INTO ledger VALUES (%s, %s)"
 ALL = "SELECT k, v FROM ledger ORDER BY k"
 
 
@@ -32,68 +29,6 @@ def ledger(node: NodeProcess) -> Iterator[Connection]:
 def begun(node: NodeProcess) -> Connection:
     """Return a session of psycopg as it is: a transaction begins with the first statement."""
     return psycopg.connect(f"host=127.0.0.1 port={node.pg.port} user=postgres dbname=postgres")
-
-
-def test_psycopg_commits_what_ends_well_and_no_more(node: NodeProcess, ledger: Connection) -> None:
-    with begun(node) as db:
-        db.execute(INSERT, (1, 10))
-        assert db.info.transaction_status == psycopg.pq.TransactionStatus.INTRANS
-        assert ledger.execute(ALL).fetchall() == []
-    assert ledger.execute(ALL).fetchall() == [(1, 10)]
-    with pytest.raises(psycopg.errors.UniqueViolation), begun(node) as db:
-        db.cursor().executemany(INSERT, [(2, 20), (1, 11)])
-    assert ledger.execute(ALL).fetchall() == [(1, 10)]
-
-
-def test_psycopg_nests_transactions(node: NodeProcess, ledger: Connection) -> None:
-    with begun(node) as db, db.transaction():
-        db.execute(INSERT, (1, 10))
-        with pytest.raises(psycopg.errors.UniqueViolation), db.transaction():
-            db.cursor().executemany(INSERT, [(2, 20), (1, 11)])
-        with db.transaction():
-            db.execute(INSERT, (3, 30))
-        with db.transaction(force_rollback=True):
-            db.execute("DELETE FROM ledger")
-    assert ledger.execute(ALL).fetchall() == [(1, 10), (3, 30)]
-
-
-def test_psycopg_sends_a_pipeline(node: NodeProcess, ledger: Connection) -> None:
-    with begun(node) as db:
-        with db.pipeline():
-            for k in range(5):
-                db.execute(INSERT, (k, k))
-            rows = db.execute("SELECT count(*) FROM ledger")
-            assert rows.fetchone() == (5,)
-        db.execute("UPDATE ledger SET v = v + 1")
-    assert ledger.execute("SELECT sum(v) FROM ledger").fetchone() == (15,)
-    with begun(node) as db:
-        db.autocommit = True
-        with pytest.raises(psycopg.errors.UniqueViolation), db.pipeline():
-            db.cursor().executemany(INSERT, [(10, 0), (10, 0)])
-    assert ledger.execute("SELECT count(*) FROM ledger").fetchone() == (5,)
-
-
-def test_asyncpg_has_transactions_of_each_level(node: NodeProcess, ledger: Connection) -> None:
-    async def run() -> None:
-        at = {"host": "127.0.0.1", "port": node.pg.port, "user": "postgres"}
-        db = await asyncpg.connect(**at, database="postgres", ssl=False)
-        try:
-            for k, level in enumerate(("read_committed", "repeatable_read", "serializable")):
-                async with db.transaction(isolation=level):
-                    await db.execute("INSERT INTO ledger VALUES ($1, $1)", k)
-                    with pytest.raises(asyncpg.UniqueViolationError):
-                        async with db.transaction():
-                            await db.execute("INSERT INTO ledger VALUES ($1, 0)", k)
-                    assert await db.fetchval("SELECT max(k) FROM ledger") == k
-            async with db.transaction(readonly=True):
-                with pytest.raises(asyncpg.ReadOnlySQLTransactionError):
-                    await db.execute("DELETE FROM ledger")
-            await db.executemany("INSERT INTO ledger VALUES ($1, 0)", [(k,) for k in range(10, 20)])
-        finally:
-            await db.close()
-
-    asyncio.run(run())
-    assert ledger.execute("SELECT count(*) FROM ledger").fetchone() == (13,)
 
 
 def test_a_flush_has_its_answer_before_the_sync(node: NodeProcess, ledger: Connection) -> None:

@@ -3,18 +3,13 @@
 Each asks PostgreSQL 15 the same and wants the same back.
 """
 
-import asyncio
-import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-import asyncpg
-import psycopg
 import pytest
 import sqlalchemy as sa
+from kit.databases import Database
 from psycopg.types import TypeInfo
-
-from phantomdb.client.processes import NodeProcess
 
 MODELS = sa.MetaData()
 sa.Table(
@@ -77,10 +72,11 @@ sa.Table(
     sa.CheckConstraint("kind IN ('a', 'b') OR price < id", name="known"),
 )
 
-#: Of psql; those that list more than tables ask for what both have.
+#: Of psql; roles and databases are named, for other tests have some too.
 COMMANDS = [
-    r"\dt shown*",
-    r"\di shown*",
+    r"\d",
+    r"\dt",
+    r"\di",
     r"\d shown_visit",
     r"\d shown_people",
     r"\d shown_visits",
@@ -93,102 +89,96 @@ COMMANDS = [
     r"\dd",
     r"\d shown_things_id_seq",
     r"\dv",
-    r"\ds shown*",
+    r"\ds",
     r"\dm",
     r"\dE",
     r"\dT",
     r"\df",
-    r"\dp shown*",
+    r"\dp",
     r"\dn information*",
-    r"\du",
+    r"\du postgres",
     r"\dD",
     r"\dC json",
-    r"\l postgres",
+    r"\l fresh",
     r"\d nowhere",
 ]
 
 
-def engine(port: int) -> sa.Engine:
-    """Return what connects to a server; it keeps no connection."""
-    url = f"postgresql+psycopg://postgres@127.0.0.1:{port}/postgres"
-    return sa.create_engine(url, poolclass=sa.NullPool)
-
-
-@pytest.fixture(scope="module")
-def both(oracle: int, shared_node: NodeProcess) -> Iterator[tuple[sa.Engine, sa.Engine]]:
+@pytest.fixture
+def engines(both: tuple[Database, Database]) -> Iterator[tuple[sa.Engine, sa.Engine]]:
     """Make the models' tables on PostgreSQL and on a node."""
-    engines = engine(oracle), engine(shared_node.pg.port)
-    for one in engines:
-        MODELS.create_all(one)
-        MODELS.create_all(one)  # It looks first, and finds them.
-    yield engines
-    for one in engines:
-        MODELS.drop_all(one)
+    made = both[0].engine(), both[1].engine()
+    try:
+        for one in made:
+            MODELS.create_all(one)
+            MODELS.create_all(one)  # It looks first, and finds them.
+        yield made
+    finally:
+        for one in made:
+            one.dispose()
 
 
-@pytest.mark.parametrize("command", COMMANDS)
-def test_psql_shows_what_it_shows_of_postgresql(
-    both: tuple[sa.Engine, sa.Engine], command: str
-) -> None:
-    def shown(port: int | None) -> tuple[str, str]:
-        run = ["psql", "-X", "-h", "127.0.0.1", "-p", str(port), "-U", "postgres", "-c", command]
-        done = subprocess.run(run, check=False, capture_output=True, text=True, timeout=30)
-        return done.stdout, done.stderr
-
-    wanted, found = (shown(one.url.port) for one in both)
-    assert found == wanted
+@pytest.mark.usefixtures("engines")
+def test_psql_shows_what_it_shows_of_postgresql(both: tuple[Database, Database]) -> None:
+    commands = [f"--command={command}" for command in COMMANDS]
+    wanted, found = (database.psql(*commands) for database in both)
+    assert "shown_people" in wanted[1]
+    for ours, theirs in zip(found, wanted, strict=True):
+        assert ours == theirs
 
 
-def test_each_relation_of_the_system_can_be_read(both: tuple[sa.Engine, sa.Engine]) -> None:
+def test_each_relation_of_the_system_can_be_read(engines: tuple[sa.Engine, sa.Engine]) -> None:
     """There are tables with constraints, keys, indexes and sequences of all kinds."""
     named = """SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
                WHERE nspname IN ('pg_catalog', 'information_schema') AND relkind IN ('r', 'v')"""
-    with both[1].connect() as connection:
+    with engines[1].connect() as connection:
         relations = connection.execute(sa.text(named)).all()
         assert ("information_schema", "referential_constraints") in relations
         for schema, name in relations:
             connection.execute(sa.text(f'SELECT * FROM {schema}."{name}"')).all()
 
 
-@pytest.mark.parametrize("what", ["get_table_names", "get_view_names", "get_schema_names"])
-def test_sqlalchemy_lists_what_there_is(both: tuple[sa.Engine, sa.Engine], what: str) -> None:
-    wanted, found = ({*getattr(sa.inspect(one), what)()} for one in both)
-    assert found == wanted
+def test_sqlalchemy_lists_what_there_is(engines: tuple[sa.Engine, sa.Engine]) -> None:
+    for what in ("get_table_names", "get_view_names", "get_schema_names"):
+        wanted, found = ({*getattr(sa.inspect(one), what)()} for one in engines)
+        assert found == wanted, what
 
 
-def test_a_driver_finds_a_type_by_its_name(both: tuple[sa.Engine, sa.Engine]) -> None:
-    def info(port: int | None, name: str) -> Any:
-        conninfo = f"host=127.0.0.1 port={port} user=postgres dbname=postgres"
-        with psycopg.connect(conninfo) as connection:
+def test_a_driver_finds_a_type_by_its_name(both: tuple[Database, Database]) -> None:
+    def info(database: Database, name: str) -> Any:
+        with database.begun() as connection:
             found = TypeInfo.fetch(connection, name)
             return found and (found.name, found.oid, found.array_oid, found.regtype)
 
     for name in ("jsonb", "timestamptz", "nowhere"):
-        wanted, found = (info(one.url.port, name) for one in both)
+        wanted, found = (info(database, name) for database in both)
         assert found == wanted
 
 
-@pytest.mark.parametrize(
-    "what",
-    [
-        "get_columns",
-        "get_pk_constraint",
-        "get_indexes",
-        "get_unique_constraints",
-        "get_foreign_keys",
-        "get_check_constraints",
-        "get_table_comment",
-    ],
-)
-def test_sqlalchemy_reads_what_it_has_made(both: tuple[sa.Engine, sa.Engine], what: str) -> None:
+#: What an inspector tells of a table.
+INSPECTED = [
+    "get_columns",
+    "get_pk_constraint",
+    "get_indexes",
+    "get_unique_constraints",
+    "get_foreign_keys",
+    "get_check_constraints",
+    "get_table_comment",
+]
+
+
+def test_sqlalchemy_reads_what_it_has_made(engines: tuple[sa.Engine, sa.Engine]) -> None:
+    inspectors = [sa.inspect(one) for one in engines]
     for table in MODELS.tables:
-        wanted, found = (getattr(sa.inspect(one), what)(table) for one in both)
-        assert repr(found) == repr(wanted)
+        for what in INSPECTED:
+            wanted, found = (getattr(inspector, what)(table) for inspector in inspectors)
+            assert repr(found) == repr(wanted), (what, table)
 
 
-def test_sqlalchemy_makes_tables_like_those_that_it_finds(node: NodeProcess) -> None:
-    one = engine(node.pg.port)
-    MODELS.create_all(one)
+def test_sqlalchemy_makes_tables_like_those_that_it_finds(
+    engines: tuple[sa.Engine, sa.Engine],
+) -> None:
+    one = engines[1]
     found = sa.MetaData()
     found.reflect(one)
     assert {*found.tables} == {*MODELS.tables}
@@ -201,18 +191,8 @@ def test_sqlalchemy_makes_tables_like_those_that_it_finds(node: NodeProcess) -> 
     found.drop_all(one)
 
 
-def test_asyncpg_finds_out_about_types(both: tuple[sa.Engine, sa.Engine]) -> None:
+def test_asyncpg_finds_out_about_types(both: tuple[Database, Database]) -> None:
     """It looks up what it has no codec for, with the compiler of expressions turned off before."""
-
-    async def ask(port: int | None) -> object:
-        connection = await asyncpg.connect(
-            host="127.0.0.1", port=port, user="postgres", database="postgres", ssl=False
-        )
-        try:
-            values = "'{1,NULL}'::int4[], '{{a},{c}}'::text[], '{1.50}'::numeric[], '1'::oidvector"
-            return tuple(await connection.fetchrow(f"SELECT {values}"))
-        finally:
-            await connection.close()
-
-    wanted, found = (asyncio.run(ask(one.url.port)) for one in both)
+    sql = "SELECT '{1,NULL}'::int4[], '{{a},{c}}'::text[], '{1.50}'::numeric[], '1'::oidvector"
+    wanted, found = (tuple(one.by_asyncpg(lambda db: db.fetchrow(sql))) for one in both)
     assert found == wanted

@@ -3,20 +3,18 @@
 Each test does the same with PostgreSQL 15 and wants the same back.
 """
 
-import asyncio
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
-from typing import Any
+from functools import partial
+from io import BytesIO
+from itertools import zip_longest
 
 import asyncpg
 import psycopg
 import pytest
-
-from phantomdb.client.processes import NodeProcess
-
-Connection = psycopg.Connection[Any]
+from kit.databases import Connection, Database
 
 VALUES: dict[str, list[object]] = {
     "bool": [True, False],
@@ -58,16 +56,10 @@ EXTREMES = [
 ]
 
 
-def connected(port: int) -> Connection:
-    """Return a session of psycopg in autocommit mode."""
-    at = {"host": "127.0.0.1", "port": port, "user": "postgres", "dbname": "postgres"}
-    return psycopg.connect(**at, autocommit=True)  # type: ignore[arg-type]  # One is a number.
-
-
-@pytest.fixture(scope="module")
-def pair(oracle: int, shared_node: NodeProcess) -> Iterator[tuple[Connection, Connection]]:
+@pytest.fixture
+def pair(both: tuple[Database, Database]) -> Iterator[tuple[Connection, Connection]]:
     """PostgreSQL and PhantomDB by psycopg."""
-    with connected(oracle) as theirs, connected(shared_node.pg.port) as ours:
+    with both[0].connect() as theirs, both[1].connect() as ours:
         yield theirs, ours
 
 
@@ -79,19 +71,10 @@ def same(pair: tuple[Connection, Connection], ask: Callable[[Connection], object
 
 
 def same_by_asyncpg(
-    oracle: int, node: NodeProcess, ask: Callable[[asyncpg.Connection], Awaitable[object]]
+    both: tuple[Database, Database], ask: Callable[[asyncpg.Connection], Awaitable[object]]
 ) -> object:
     """Ask both the same by asyncpg and want the same; returns it."""
-
-    async def run(port: int) -> object:
-        at = {"host": "127.0.0.1", "port": port, "user": "postgres", "database": "postgres"}
-        connection = await asyncpg.connect(**at, ssl=False)
-        try:
-            return await ask(connection)
-        finally:
-            await connection.close()
-
-    wanted, found = asyncio.run(run(oracle)), asyncio.run(run(node.pg.port))
+    wanted, found = (database.by_asyncpg(ask) for database in both)
     assert repr(found) == repr(wanted)
     return found
 
@@ -111,27 +94,25 @@ def test_every_type_travels_by_psycopg(
             same(pair, lambda c, n=name, v=value, b=binary: ask(c, n, v, binary=b))  # type: ignore[misc]  # Bound now.
 
 
-def test_every_type_travels_by_asyncpg(oracle: int, node: NodeProcess) -> None:
+def test_every_type_travels_by_asyncpg(both: tuple[Database, Database]) -> None:
     async def ask(connection: asyncpg.Connection) -> object:
         return [
             await connection.fetchrow(f"SELECT $1::{name} AS v", value) for name, value in CASES
         ]
 
-    same_by_asyncpg(oracle, node, ask)
+    same_by_asyncpg(both, ask)
 
 
-@pytest.mark.parametrize("value", EXTREMES)
-def test_extremes_have_postgresqls_text_and_bytes(
-    pair: tuple[Connection, Connection], value: str
-) -> None:
-    def ask(connection: Connection, *, binary: bool) -> object:
+def test_extremes_have_postgresqls_text_and_bytes(pair: tuple[Connection, Connection]) -> None:
+    def ask(connection: Connection, value: str, *, binary: bool) -> object:
         cursor = connection.execute(f"SELECT {value}".encode(), binary=binary)
         result = cursor.pgresult
         assert result is not None
         return result.get_value(0, 0), result.ftype(0)
 
-    same(pair, lambda connection: ask(connection, binary=False))
-    same(pair, lambda connection: ask(connection, binary=True))
+    for value in EXTREMES:
+        for binary in (False, True):
+            same(pair, partial(ask, value=value, binary=binary))
 
 
 def test_every_type_is_stored_as_it_was_given(pair: tuple[Connection, Connection]) -> None:
@@ -146,17 +127,14 @@ def test_every_type_is_stored_as_it_was_given(pair: tuple[Connection, Connection
 
     def ask(connection: Connection) -> object:
         connection.execute(f"CREATE TABLE every_type (k int PRIMARY KEY, {columns})".encode())
-        try:
-            insert = f"INSERT INTO every_type (k, {names}) VALUES ({places}) RETURNING *"
-            returned = [connection.execute(insert.encode(), row).fetchone() for row in rows]
-            by_key = [
-                connection.execute("SELECT * FROM every_type WHERE k = %s", (at,)).fetchone()
-                for at in range(longest)
-            ]
-            cursor = connection.execute("SELECT * FROM every_type ORDER BY k", binary=True)
-            return returned, by_key, cursor.fetchall()
-        finally:
-            connection.execute("DROP TABLE every_type")
+        insert = f"INSERT INTO every_type (k, {names}) VALUES ({places}) RETURNING *"
+        returned = [connection.execute(insert.encode(), row).fetchone() for row in rows]
+        by_key = [
+            connection.execute("SELECT * FROM every_type WHERE k = %s", (at,)).fetchone()
+            for at in range(longest)
+        ]
+        cursor = connection.execute("SELECT * FROM every_type ORDER BY k", binary=True)
+        return returned, by_key, cursor.fetchall()
 
     same(pair, ask)
 
@@ -174,26 +152,23 @@ def test_a_prepared_statement_is_run_again_with_other_values(
     same(pair, ask)
 
 
-def test_asyncpg_learns_types_of_parameters_and_columns(oracle: int, node: NodeProcess) -> None:
+def test_asyncpg_learns_types_of_parameters_and_columns(both: tuple[Database, Database]) -> None:
     async def ask(connection: asyncpg.Connection) -> object:
         await connection.execute("CREATE TABLE prepared (k int8 PRIMARY KEY, v numeric, w varchar)")
-        try:
-            insert = await connection.prepare("INSERT INTO prepared VALUES ($1, $2, $3)")
-            for at in range(10):
-                await insert.fetch(at, Decimal(at) / 4, f"w{at}")
-            select = await connection.prepare("SELECT v, w FROM prepared WHERE k = $1")
-            update = "UPDATE prepared SET v = v + $2 WHERE k = $1 RETURNING v"
-            return (
-                [(p.name, p.oid) for s in (insert, select) for p in s.get_parameters()],
-                [(a.name, a.type.oid) for a in select.get_attributes()],
-                [tuple(await select.fetchrow(at)) for at in range(10)],
-                await connection.fetchval(update, 3, Decimal("0.5")),
-                insert.get_statusmsg(),
-            )
-        finally:
-            await connection.execute("DROP TABLE prepared")
+        insert = await connection.prepare("INSERT INTO prepared VALUES ($1, $2, $3)")
+        for at in range(10):
+            await insert.fetch(at, Decimal(at) / 4, f"w{at}")
+        select = await connection.prepare("SELECT v, w FROM prepared WHERE k = $1")
+        update = "UPDATE prepared SET v = v + $2 WHERE k = $1 RETURNING v"
+        return (
+            [(p.name, p.oid) for s in (insert, select) for p in s.get_parameters()],
+            [(a.name, a.type.oid) for a in select.get_attributes()],
+            [tuple(await select.fetchrow(at)) for at in range(10)],
+            await connection.fetchval(update, 3, Decimal("0.5")),
+            insert.get_statusmsg(),
+        )
 
-    same_by_asyncpg(oracle, node, ask)
+    same_by_asyncpg(both, ask)
 
 
 #: What a table's column becomes while drivers keep statements about it.
@@ -221,7 +196,7 @@ def test_psycopg_is_told_of_drop_and_create_as_by_postgresql(
     same(pair, ask)
 
 
-def test_asyncpg_goes_on_through_drop_and_create(oracle: int, node: NodeProcess) -> None:
+def test_asyncpg_goes_on_through_drop_and_create(both: tuple[Database, Database]) -> None:
     async def ask(connection: asyncpg.Connection) -> object:
         told = []
         for name in BECOMES:
@@ -233,20 +208,58 @@ def test_asyncpg_goes_on_through_drop_and_create(oracle: int, node: NodeProcess)
             await connection.execute("DROP TABLE becomes")
         return told
 
-    same_by_asyncpg(oracle, node, ask)
+    same_by_asyncpg(both, ask)
 
 
-def test_executemany_writes_all_rows(node: NodeProcess) -> None:
-    """asyncpg pipelines it in one transaction, which is refused as a whole; psycopg does not."""
-    rows = [(at, f"row {at}") for at in range(50)]
-    with connected(node.pg.port) as connection:
+def test_executemany_writes_all_rows(database: Database) -> None:
+    """Both drivers send them in one pipeline."""
+    rows = [(at, f"row {at}") for at in range(100)]
+    with database.connect() as connection:
         connection.execute("CREATE TABLE many (k int PRIMARY KEY, v text)")
-        try:
-            for row in rows:
-                connection.execute("INSERT INTO many VALUES (%s, %s)", row)
-            assert connection.execute("SELECT * FROM many ORDER BY k").fetchall() == rows
-        finally:
-            connection.execute("DROP TABLE many")
+        cursor = connection.cursor()
+        cursor.executemany("INSERT INTO many VALUES (%s, %s)", rows[:50])
+        assert cursor.rowcount == 50
+        database.by_asyncpg(
+            lambda db: db.executemany("INSERT INTO many VALUES ($1, $2)", rows[50:])
+        )
+        assert connection.execute("SELECT * FROM many ORDER BY k").fetchall() == rows
+
+
+def test_asyncpg_copies_records_of_every_type(both: tuple[Database, Database]) -> None:
+    columns = ", ".join(f"c_{name} {name}" for name in VALUES)
+    records = [(at, *row) for at, row in enumerate(zip_longest(*VALUES.values()))]
+
+    async def ask(connection: asyncpg.Connection) -> object:
+        await connection.execute(f"CREATE TABLE copied (k int PRIMARY KEY, {columns})")
+        tag = await connection.copy_records_to_table("copied", records=records)
+        with pytest.raises(asyncpg.UniqueViolationError):
+            await connection.copy_records_to_table("copied", records=[(99,), (0,)], columns=["k"])
+        out = BytesIO()
+        await connection.copy_from_query(
+            "SELECT * FROM copied WHERE k >= $1 ORDER BY k", 0, output=out
+        )
+        return tag, out.getvalue()
+
+    same_by_asyncpg(both, ask)
+
+
+def test_asyncpgs_pool_hands_a_session_on_as_new(database: Database) -> None:
+    async def use(other: asyncpg.Connection) -> None:
+        async with asyncpg.create_pool(database.url, min_size=1, max_size=1) as pool:
+            async with pool.acquire() as db:
+                pid = db.get_server_pid()
+                await db.execute("SET search_path = nowhere")
+                await db.execute("DECLARE kept CURSOR WITH HOLD FOR SELECT 1")
+                await db.execute("SELECT pg_advisory_lock(8101)")
+                assert not await other.fetchval("SELECT pg_try_advisory_xact_lock(8101)")
+            async with pool.acquire() as db:
+                assert db.get_server_pid() == pid
+                assert await db.fetchval("SHOW search_path") == '"$user", public'
+                assert await other.fetchval("SELECT pg_try_advisory_xact_lock(8101)")
+                with pytest.raises(asyncpg.InvalidCursorNameError):
+                    await db.execute("FETCH kept")
+
+    database.by_asyncpg(use)
 
 
 #: What goes wrong, by the code that it has.
@@ -309,11 +322,8 @@ def test_an_error_has_postgresqls_fields(
 ) -> None:
     def ask(connection: Connection) -> object:
         connection.execute("CREATE TABLE errors (k int PRIMARY KEY, v int NOT NULL, w varchar(5))")
-        try:
-            connection.execute("INSERT INTO errors VALUES (1, 1, 'a'), (2, 0, NULL)")
-            return [told(connection, sql) for sql in ERRORS[sqlstate]]
-        finally:
-            connection.execute("DROP TABLE errors")
+        connection.execute("INSERT INTO errors VALUES (1, 1, 'a'), (2, 0, NULL)")
+        return [told(connection, sql) for sql in ERRORS[sqlstate]]
 
     def told(connection: Connection, sql: str) -> dict[str, str | None]:
         with pytest.raises(psycopg.Error) as caught:
@@ -346,18 +356,14 @@ def test_an_error_says_where_it_was_made(pair: tuple[Connection, Connection]) ->
     for connection in pair:
         connection.execute("CREATE TABLE places (k int PRIMARY KEY)")
         connection.execute("INSERT INTO places VALUES (1)")
-    try:
-        for errors in ERRORS.values():
-            for sql in errors:
-                routine(pair[1], sql)
-        for name, sql in ROUTINES.items():
-            assert same(pair, lambda connection, sql=sql: routine(connection, sql)) == name  # type: ignore[misc]  # Bound now.
-    finally:
-        for connection in pair:
-            connection.execute("DROP TABLE places")
+    for errors in ERRORS.values():
+        for sql in errors:
+            routine(pair[1], sql)
+    for name, sql in ROUTINES.items():
+        assert same(pair, lambda connection, sql=sql: routine(connection, sql)) == name  # type: ignore[misc]  # Bound now.
 
 
-def test_asyncpg_reads_errors(oracle: int, node: NodeProcess) -> None:
+def test_asyncpg_reads_errors(both: tuple[Database, Database]) -> None:
     async def ask(connection: asyncpg.Connection) -> object:
         told = []
         for sql in ["SELECT nope", "SELECT 1/0", "SELECT 'x'::int4", "SELECT * FROM absent"]:
@@ -367,23 +373,20 @@ def test_asyncpg_reads_errors(oracle: int, node: NodeProcess) -> None:
             told.append((type(error).__name__, error.sqlstate, error.args, error.position))
         return told
 
-    same_by_asyncpg(oracle, node, ask)
+    same_by_asyncpg(both, ask)
 
 
 #: Work without an end in sight: 10^12 pairs of rows.
 ENDLESS = "SELECT count(*) FROM endless a, endless b, endless c, endless d WHERE a.k + b.k < c.k"
 
 
-@pytest.fixture(scope="module")
-def endless(pair: tuple[Connection, Connection]) -> Iterator[None]:
+@pytest.fixture
+def endless(pair: tuple[Connection, Connection]) -> None:
     """Make a table for `ENDLESS`."""
     rows = ", ".join(f"({at})" for at in range(1000))
     for connection in pair:
         connection.execute("CREATE TABLE endless (k int PRIMARY KEY)")
         connection.execute(f"INSERT INTO endless VALUES {rows}".encode())
-    yield
-    for connection in pair:
-        connection.execute("DROP TABLE endless")
 
 
 @pytest.mark.usefixtures("endless")
@@ -426,12 +429,10 @@ def test_a_statement_ends_when_it_is_cancelled(pair: tuple[Connection, Connectio
 
 
 @pytest.mark.usefixtures("endless")
-def test_a_wrong_secret_cancels_nothing(node: NodeProcess) -> None:
-    with connected(node.pg.port) as connection:
+def test_a_wrong_secret_cancels_nothing(both: tuple[Database, Database]) -> None:
+    with both[1].connect() as connection:
         pid = connection.info.backend_pid
-        with psycopg.connect(
-            host="127.0.0.1", port=node.pg.port, user="postgres", dbname="postgres"
-        ) as other:
+        with both[1].connect() as other:
             assert other.info.backend_pid != pid
             other.cancel_safe()  # Its own session, which is idle.
         assert connection.execute("SELECT count(*) FROM endless").fetchall() == [(1000,)]

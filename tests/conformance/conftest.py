@@ -1,0 +1,42 @@
+"""Each test has an empty database on PostgreSQL 15, on one node, and on a follower of three.
+
+One that says what it wants takes `database`, and PostgreSQL shows that it wants the right thing.
+One that wants whatever PostgreSQL answers takes `both`.
+"""
+
+from collections.abc import Iterator
+
+import pytest
+from kit.cluster import ROWS_GROUP, leader_of
+from kit.databases import Database, fresh_database
+
+from phantomdb.client.processes import Cluster, NodeProcess
+
+OURS = ["one node", "a follower of three"]
+
+
+@pytest.fixture
+def ports(oracle: int, node: NodeProcess, steady_cluster: Cluster) -> dict[str, int]:
+    """Give the port of each kind of server."""
+    leader = leader_of(steady_cluster, ROWS_GROUP)
+    follower = next(other for other in steady_cluster.nodes if other is not leader)
+    return {"postgresql": oracle, "one node": node.pg.port, "a follower of three": follower.pg.port}
+
+
+@pytest.fixture(params=["postgresql", *OURS])
+def database(request: pytest.FixtureRequest, ports: dict[str, int]) -> Iterator[Database]:
+    """Give a database on each server in turn."""
+    with fresh_database(ports[request.param]) as made:
+        yield made
+
+
+@pytest.fixture(params=OURS)
+def both(
+    request: pytest.FixtureRequest, ports: dict[str, int]
+) -> Iterator[tuple[Database, Database]]:
+    """Give a database on PostgreSQL, and beside it one on each of our servers in turn."""
+    with (
+        fresh_database(ports["postgresql"]) as theirs,
+        fresh_database(ports[request.param]) as ours,
+    ):
+        yield theirs, ours
