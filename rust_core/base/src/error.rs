@@ -313,6 +313,8 @@ pub struct Fields {
     pub detail: String,
     /// Field H: what to do.
     pub hint: String,
+    /// Field W: where in its data a statement was. A session says it; it does not travel between nodes.
+    pub context: String,
     /// Field P: 1-based, in characters of the statement; 0 is absent.
     pub position: u32,
     /// Field s.
@@ -394,6 +396,7 @@ impl Error {
             message: message.into(),
             detail: String::new(),
             hint: String::new(),
+            context: String::new(),
             position: 0,
             schema: String::new(),
             table: String::new(),
@@ -444,6 +447,13 @@ impl Error {
     #[must_use]
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.0.hint = hint.into();
+        self
+    }
+
+    /// The same with field W.
+    #[must_use]
+    pub fn with_context(mut self, context: impl Into<String>) -> Self {
+        self.0.context = context.into();
         self
     }
 

@@ -371,7 +371,7 @@ pub fn write_error(out: &mut Vec<u8>, error: &Error) {
         } else {
             (place.line.to_string(), place.shown_routine())
         };
-        let fields: [(u8, &str); 15] = [
+        let fields: [(u8, &str); 16] = [
             (b'S', error.severity.as_str()),
             (b'V', error.severity.as_str()),
             (b'C', error.sqlstate.as_str()),
@@ -379,6 +379,7 @@ pub fn write_error(out: &mut Vec<u8>, error: &Error) {
             (b'D', &error.detail),
             (b'H', &error.hint),
             (b'P', &position),
+            (b'W', &error.context),
             (b's', &error.schema),
             (b't', &error.table),
             (b'c', &error.column),

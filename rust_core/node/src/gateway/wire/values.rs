@@ -197,6 +197,7 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
         message: input.str()?.to_owned(),
         detail: input.str()?.to_owned(),
         hint: input.str()?.to_owned(),
+        context: String::new(),
         position: input.u32()?,
         schema: input.str()?.to_owned(),
         table: input.str()?.to_owned(),

@@ -15,7 +15,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::copy::{Copy, CopyFormat, CopyWith};
 use phantom_sql::needs;
 use phantom_sql::statement::Prepared;
-use phantom_types::{Batch, Datum, NO_TYPMOD, TypeId, format};
+use phantom_types::{Batch, Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use super::activity::Activity;
 use super::codec::{self, Frontend};
@@ -28,6 +28,8 @@ const ROWS_MAX: usize = 500;
 const PARAMETERS_MAX: usize = 30_000;
 /// Rows whose values are of so many bytes are inserted though they are few.
 const BYTES_MAX: usize = 1 << 20;
+/// Characters of a bad value that its error shows.
+const SHOWN_MAX: usize = 100;
 
 /// Data that come from a client.
 pub(super) struct Incoming {
@@ -40,6 +42,8 @@ pub(super) struct Incoming {
     bytes: usize,
     /// The INSERT of so many rows that was prepared last.
     insert: Option<(usize, Arc<Prepared>)>,
+    /// The first and the last line of the rows that are inserted.
+    inserted: (u64, u64),
     copied: u64,
     /// The client has sent all.
     is_all: bool,
@@ -56,6 +60,33 @@ pub(super) struct Outgoing {
 }
 
 impl Incoming {
+    /// Reads a row, if a whole one has come. The context of an error names the column.
+    fn read_row(&mut self, eval: &EvalContext) -> Result<bool> {
+        let Some(fields) = self.reader.next(self.is_all)? else { return Ok(false) };
+        let is_binary = self.copy.form.format == CopyFormat::Binary;
+        for (at, (field, (name, ty))) in fields.iter().zip(columns_of(&self.copy)).enumerate() {
+            self.bytes += field.as_deref().map_or(0, <[u8]>::len);
+            self.values.push(match field {
+                None => Datum::Null,
+                Some(bytes) if is_binary => format::receive(*ty, bytes, at + 1, eval)
+                    .map_err(|error| error.with_context(format!(", column {name}")))?,
+                Some(bytes) => {
+                    let text = format::validate_utf8(bytes)?;
+                    let context = || format!(", column {name}: \"{text:.SHOWN_MAX$}\"");
+                    let value = format::read_text(*ty, NO_TYPMOD, text, eval);
+                    value.map_err(|error| error.with_context(context()))?
+                }
+            });
+        }
+        Ok(true)
+    }
+
+    /// Says of an error where in the data it is.
+    fn blame(&self, error: Error, place: &str) -> Error {
+        let CopyWith::Table { name: (_, table), .. } = &self.copy.with else { return error };
+        error.with_position(0).with_context(format!("COPY {table}, {place}"))
+    }
+
     /// Rows that wait.
     fn rows(&self) -> usize {
         self.values.len() / columns_of(&self.copy).len().max(1)
@@ -93,6 +124,7 @@ impl PgSession {
             values: Vec::new(),
             bytes: 0,
             insert: None,
+            inserted: (0, 0),
             copied: 0,
             is_all: false,
             failed: None,
@@ -195,19 +227,13 @@ impl PgSession {
     fn read_rows(&mut self) -> Result<()> {
         let eval = self.eval();
         let incoming = self.incoming.as_mut().expect("the caller looked");
-        let copy = Arc::clone(&incoming.copy);
-        let is_binary = copy.form.format == CopyFormat::Binary;
         while !incoming.is_full() {
-            let Some(fields) = incoming.reader.next(incoming.is_all)? else { break };
-            for (at, (field, (_, ty))) in fields.iter().zip(columns_of(&copy)).enumerate() {
-                incoming.bytes += field.as_deref().map_or(0, <[u8]>::len);
-                incoming.values.push(match field {
-                    None => Datum::Null,
-                    Some(bytes) if is_binary => format::receive(*ty, bytes, at + 1, &eval)?,
-                    Some(bytes) => {
-                        format::read_text(*ty, NO_TYPMOD, format::validate_utf8(bytes)?, &eval)?
-                    }
-                });
+            let has_read = incoming.read_row(&eval).map_err(|error| {
+                let line = format!("line {}{}", incoming.reader.lines(), error.context);
+                incoming.blame(error, &line)
+            });
+            if !has_read? {
+                break;
             }
         }
         Ok(())
@@ -216,6 +242,7 @@ impl PgSession {
     fn insert_copied(&mut self, insert: Arc<Prepared>) {
         let incoming = self.incoming.as_mut().expect("the caller looked");
         incoming.bytes = 0;
+        incoming.inserted = (incoming.inserted.1 + 1, incoming.reader.lines());
         let next = Vec::with_capacity(incoming.values.len());
         let values = std::mem::replace(&mut incoming.values, next);
         let request = self.run_request(insert, values, false);
@@ -233,6 +260,12 @@ impl PgSession {
             Outcome::Done { rows, .. } => {
                 incoming.copied += rows;
                 self.go_on_copying();
+            }
+            // Of data, or of a constraint: which of the rows it was is not known.
+            Outcome::Failed(error) if matches!(&error.sqlstate.as_str()[..2], "22" | "23") => {
+                let (first, last) = incoming.inserted;
+                let error = incoming.blame(error, &format!("one of lines {first} to {last}"));
+                self.fail_copy(&error);
             }
             Outcome::Failed(error) => self.fail_copy(&error.with_position(0)),
             outcome => panic!("an INSERT of COPY was answered with {outcome:?}"),

@@ -29,13 +29,30 @@ pub struct Reader {
     has_begun: bool,
     /// Whether the end was marked: what follows means nothing.
     has_ended: bool,
+    /// Lines that were read, or rows of binary data.
+    lines: u64,
 }
 
 impl Reader {
     /// For rows of these columns.
     pub fn new(form: CopyForm, columns: Vec<String>) -> Self {
         let (buffer, has_begun, has_ended) = (Vec::new(), false, false);
-        Self { form, columns, buffer, start: 0, at: 0, is_quoted: false, has_begun, has_ended }
+        Self {
+            form,
+            columns,
+            buffer,
+            start: 0,
+            at: 0,
+            is_quoted: false,
+            has_begun,
+            has_ended,
+            lines: 0,
+        }
+    }
+
+    /// The line in which the last row has ended, from 1 on.
+    pub fn lines(&self) -> u64 {
+        self.lines
     }
 
     /// Takes bytes.
@@ -113,6 +130,7 @@ impl Reader {
                 _ if is_csv && byte == self.form.quote => self.is_quoted = !self.is_quoted,
                 _ if is_csv && self.is_quoted && byte == self.form.escape => self.at += 1,
                 b'\n' if !self.is_quoted => {
+                    self.lines += 1;
                     let from = self.start;
                     let mut to = self.at;
                     (self.start, self.at) = (to + 1, to + 1);
@@ -121,6 +139,7 @@ impl Reader {
                     }
                     return Ok(Some((from, to)));
                 }
+                b'\n' => self.lines += 1,
                 _ => {}
             }
             self.at += 1;
@@ -129,6 +148,7 @@ impl Reader {
         if !is_all || self.start == self.buffer.len() {
             return Ok(None);
         }
+        self.lines += 1;
         if self.is_quoted {
             return Err(bad("unterminated CSV quoted field"));
         }
@@ -152,6 +172,7 @@ impl Reader {
         self.start += length;
         self.at = self.start;
         self.has_ended = row.is_none();
+        self.lines += u64::from(row.is_some());
         row.map(|fields| self.checked(fields)).transpose()
     }
 }

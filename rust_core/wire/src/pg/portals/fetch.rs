@@ -96,7 +96,9 @@ impl PgSession {
             (For::Execute, None) => codec::write_message(&mut self.out, b's', |_| {}),
             (For::Execute, Some(rows)) => {
                 let statement = self.portal(&portal).statement.clone();
-                self.command_complete(&statement, if statement.is_write() { rows } else { got });
+                // What returns rows tells of those of its last Execute, as PostgreSQL does.
+                let is_silent = statement.is_write() && statement.columns.is_empty();
+                self.command_complete(&statement, if is_silent { rows } else { got });
             }
             (For::Fetch(after), _) => self.command_done(format!("FETCH {got}"), after),
             (For::Move(after), _) => self.command_done(format!("MOVE {got}"), after),
