@@ -138,7 +138,7 @@ impl Binder<'_> {
     ) -> Result<(Vec<Expr>, Option<Expr>)> {
         let mut arguments = Vec::with_capacity(call.args.len());
         for argument in &call.args {
-            arguments.push(self.child(Some(argument))?);
+            arguments.push(self.argument(call, argument)?);
         }
         let filter = match inner(call.agg_filter.as_deref()) {
             None => None,

@@ -45,12 +45,17 @@ impl Binder<'_> {
         if set_named(call).is_some() {
             return self.listed_call(call, None);
         }
-        let arguments = self.arguments(&name, call)?;
-        if call.agg_star
+        let is_aggregating = call.agg_star
             || call.agg_distinct
             || call.agg_filter.is_some()
-            || !call.agg_order.is_empty()
+            || !call.agg_order.is_empty();
+        if let ("row_to_json", [row], false) = (name.as_str(), call.args.as_slice(), is_aggregating)
+            && let Some(object) = self.row_as_json(row)?
         {
+            return Ok(object);
+        }
+        let arguments = self.arguments(&name, call)?;
+        if is_aggregating {
             // Whether there is such a function comes first; an aggregate may be absent here.
             self.call_by_name(&words, arguments, call.location)?;
             let clause = if call.agg_star {
@@ -93,7 +98,7 @@ impl Binder<'_> {
             {
                 named.push((at, self.child(one.arg.as_deref())?));
             } else {
-                arguments.push(self.child(Some(argument))?);
+                arguments.push(self.argument(call, argument)?);
             }
         }
         for (at, (_, default)) in defaults.iter().enumerate().skip(arguments.len()) {

@@ -48,6 +48,7 @@ mod namespace;
 mod nested;
 mod operator;
 mod polymorphic;
+mod records;
 mod recursive;
 mod relations;
 mod retype;

@@ -152,8 +152,11 @@ impl Binder<'_> {
         if SYSTEM_COLUMNS.contains(&name) && !self.scope.items.is_empty() {
             return Err(Error::unsupported(format!("system column \"{name}\"")));
         }
-        if self.scopes().any(|scope| scope.item(name).is_some()) {
-            return Err(Error::unsupported(format!("whole-row reference to \"{name}\"")));
+        if let Some(item) = self.scopes().find_map(|scope| scope.item(name)) {
+            return match item.columns.as_slice() {
+                [column] if item.is_scalar => Ok(column.value.clone()),
+                _ => Err(Error::unsupported(format!("whole-row reference to \"{name}\""))),
+            };
         }
         let message = format!("column \"{name}\" does not exist");
         Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))

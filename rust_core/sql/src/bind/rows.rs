@@ -66,7 +66,7 @@ fn side_by_side(node: &Node) -> Vec<Cow<'_, Node>> {
     call.args.iter().map(one).collect()
 }
 
-fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColumn {
+pub(super) fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColumn {
     let (name, collation) = (name.to_owned(), Collation::Default);
     RangeColumn { name, ty, typmod, collation, origin: (0, 0) }
 }
@@ -126,7 +126,8 @@ impl Binder<'_> {
         range: &protobuf::RangeFunction,
     ) -> Result<(JoinTree, Scope)> {
         let mut functions = Vec::with_capacity(range.functions.len());
-        let mut has_columns = !range.coldeflist.is_empty();
+        let mut has_columns =
+            !range.coldeflist.is_empty() && (range.is_rowsfrom || range.ordinality);
         for item in &range.functions {
             let Some(Node::List(list)) = inner(Some(item)) else { continue };
             if let Some(node) = list.items.first().and_then(|node| inner(Some(node))) {
@@ -135,11 +136,17 @@ impl Binder<'_> {
             has_columns |= list.items.iter().skip(1).any(|node| inner(Some(node)).is_some());
         }
         if has_columns {
-            return Err(Error::unsupported("a list of column definitions in FROM"));
+            return Err(Error::unsupported(
+                "a list of column definitions with ROWS FROM or ORDINALITY",
+            ));
         }
         let around = self.no_aggregates_in.replace("functions in FROM");
         let functions: Vec<&Node> = functions.iter().map(|node| &**node).collect();
-        let bound = self.looking_back(|binder| binder.rows_of(&functions, range.ordinality));
+        let bound =
+            self.looking_back(|binder| match (functions.first(), range.coldeflist.as_slice()) {
+                (Some(function), defined @ [_, ..]) => binder.defined_rows(function, defined),
+                _ => binder.rows_of(&functions, range.ordinality),
+            });
         self.no_aggregates_in = around;
         let (rows, mut columns) = bound?;
         let first = functions.first().map_or_else(String::new, |node| column_name(node));
@@ -154,7 +161,10 @@ impl Binder<'_> {
                 if nameless == 1 && functions.len() == 1 { &alias.aliasname } else { &first };
             name.clone_into(&mut column.name);
         }
-        self.range_of(rows, columns, Some(&alias))
+        let is_scalar = columns.len() == 1 && range.coldeflist.is_empty();
+        let (tree, mut scope) = self.range_of(rows, columns, Some(&alias))?;
+        scope.items.iter_mut().for_each(|item| item.is_scalar = is_scalar);
+        Ok((tree, scope))
     }
 
     /// The rows of functions, and their columns; what a function names after itself has no name.
@@ -182,6 +192,11 @@ impl Binder<'_> {
                 return Err(self.unsupported(call.location, "a function of one row in ROWS FROM"));
             }
             let (call, names) = self.set_call(call)?;
+            if names.is_empty() {
+                let message =
+                    "a column definition list is required for functions returning \"record\"";
+                return Err(self.error(sqlstate::SYNTAX_ERROR, location_of(node), message));
+            }
             let own_name = if functions.len() == 1 { String::new() } else { column_name(node) };
             for (name, ty) in names.iter().zip(&call.types) {
                 let name = if name.is_empty() { &own_name } else { *name };
@@ -196,7 +211,10 @@ impl Binder<'_> {
     }
 
     /// Binds a call of a function that returns rows; the names of its columns, empty for its own.
-    fn set_call(&mut self, call: &protobuf::FuncCall) -> Result<(SetCall, Vec<&'static str>)> {
+    pub(super) fn set_call(
+        &mut self,
+        call: &protobuf::FuncCall,
+    ) -> Result<(SetCall, Vec<&'static str>)> {
         let (words, location) = (strings_of(&call.funcname), call.location);
         let name = words.last().copied().unwrap_or_default();
         if call.agg_star || call.agg_distinct || call.agg_filter.is_some() || call.over.is_some() {
@@ -220,7 +238,7 @@ impl Binder<'_> {
             return Err(self.no_function(name, &words.join("."), (&types, why), location));
         };
         let mut columns = Vec::with_capacity(row.columns.len());
-        let mut wanted = Vec::new();
+        let mut wanted = row.args.to_vec();
         for (_, ty) in row.columns {
             let resolved = self.at(location, resolve((row.args, *ty), &types))?;
             wanted = resolved.0;
@@ -251,7 +269,7 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
         }
         let (call_of, names) = self.without_sets("each other", |binder| binder.set_call(call))?;
-        if field.is_none() && names.len() > 1 {
+        if field.is_none() && names.len() != 1 {
             return Err(self.unsupported(call.location, "a row value"));
         }
         let field = field.unwrap_or(0);

@@ -74,6 +74,8 @@ pub(super) struct Item {
     pub table: Option<Arc<Table>>,
     /// Whether an outer join may show NULLs in the place of its rows.
     pub may_lack: bool,
+    /// Whether it is a function of one column: its name means that value, and no row.
+    pub is_scalar: bool,
     /// What it shows.
     pub columns: Vec<Visible>,
 }
@@ -112,7 +114,14 @@ impl Scope {
         let columns = (1..).zip(&range.columns).filter(is_there);
         let visible: Vec<Visible> = columns.map(column).collect();
         let (name, table) = (range.name.clone(), range.table.clone());
-        let item = Item { name, aliased, table, may_lack: false, columns: visible.clone() };
+        let item = Item {
+            name,
+            aliased,
+            table,
+            may_lack: false,
+            is_scalar: false,
+            columns: visible.clone(),
+        };
         Self { items: vec![item], visible, relations: vec![relation] }
     }
 
@@ -169,20 +178,34 @@ impl Item {
     pub fn table_oid(&self) -> Result<Option<Expr>> {
         let Some(table) = &self.table else { return Ok(None) };
         let oid = Expr::constant(Datum::Oid(table.oid), TypeId::OID);
+        self.unless_lacking(oid, "tableoid").map(Some)
+    }
+
+    /// A value that is NULL where an outer join has no row of it.
+    ///
+    /// # Errors
+    /// `0A000`, naming `what`, where no column tells.
+    pub fn unless_lacking(&self, value: Expr, what: &str) -> Result<Expr> {
         if !self.may_lack {
-            return Ok(Some(oid));
+            return Ok(value);
         }
+        let column = |attnum| self.table.as_ref()?.column(attnum);
         let is_there = self.columns.iter().map(|column| &column.value).find(|value| {
             matches!(value.kind, ExprKind::Column { attnum, .. }
-                if table.column(attnum).is_some_and(|column| column.not_null))
+                if column(attnum).is_some_and(|column| column.not_null))
         });
         let Some(column) = is_there else {
-            return Err(Error::unsupported("tableoid of a table that an outer join may lack"));
+            return Err(Error::unsupported(format!(
+                "{what} of a table that an outer join may lack"
+            )));
         };
         let lacks = Expr::condition(ExprKind::Is(Test::Null, Box::new(column.clone())));
-        let whens = vec![(lacks, Expr::null(TypeId::OID))];
-        let kind = ExprKind::Case { whens, otherwise: Some(Box::new(oid)) };
-        Ok(Some(Expr { kind, ty: TypeId::OID, typmod: NO_TYPMOD }))
+        let ty = value.ty;
+        let kind = ExprKind::Case {
+            whens: vec![(lacks, Expr::null(ty))],
+            otherwise: Some(Box::new(value)),
+        };
+        Ok(Expr { kind, ty, typmod: NO_TYPMOD })
     }
 
     /// The column of a name: `None` if there is none.

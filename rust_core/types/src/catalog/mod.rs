@@ -178,6 +178,8 @@ pub fn procedure(oid: u32) -> Option<&'static Procedure> {
 /// Procedures from this OID on are those that PostgreSQL does without: it keeps these numbers for
 /// development and never gives them away.
 pub const FIRST_OF_OURS: u32 = 9000;
+/// The function that makes `json` of the names and values of a row.
+pub const ROW_TO_JSON: u32 = 9100;
 
 /// What a procedure is under a collation that knows the letters of ASCII alone; `None` if it does
 /// not depend on letters. PostgreSQL tells one procedure its collation; these are two.

@@ -3,7 +3,7 @@
 use super::Volatility;
 use crate::TypeId as T;
 use crate::functions::arrays::TEXT_TO_ARRAY;
-use crate::functions::json::rows as json;
+use crate::functions::json::{records, rows as json};
 use crate::functions::regex;
 use crate::functions::sets::{self, RowsFn};
 use crate::registered::keywords::KEYWORDS;
@@ -17,7 +17,8 @@ pub struct SetProcedure {
     pub name: &'static str,
     /// `proargtypes`
     pub args: &'static [T],
-    /// The columns of its rows. One without a name has that of the function.
+    /// The columns of its rows. One without a name has that of the function. Where there are none, its
+    /// caller defines them, by two more arguments for each: name and modifier.
     pub columns: &'static [(&'static str, T)],
     /// `proisstrict`: there are no rows where an argument is NULL.
     pub strict: bool,
@@ -42,6 +43,15 @@ const fn set(
     rows: RowsFn,
 ) -> SetProcedure {
     SetProcedure { oid, name, args, columns, strict: true, volatility: Volatility::Immutable, rows }
+}
+
+/// One whose caller defines its columns.
+const fn defined(oid: u32, name: &'static str, args: &'static [T], rows: RowsFn) -> SetProcedure {
+    SetProcedure {
+        strict: false,
+        volatility: Volatility::Stable,
+        ..set(oid, name, args, &[], rows)
+    }
 }
 
 const KEYS: &[(&str, T)] = &[("", T::TEXT)];
@@ -70,6 +80,8 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(2764, "regexp_matches", &[T::TEXT, T::TEXT, T::TEXT], &[("", T::TEXT_ARRAY)], regex::REGEXP_MATCHES),
     set(2765, "regexp_split_to_table", &[T::TEXT, T::TEXT], KEYS, |types, of, cx| sets::elements(regex::REGEXP_SPLIT_TO_ARRAY, types, of, cx)),
     set(2766, "regexp_split_to_table", &[T::TEXT, T::TEXT, T::TEXT], KEYS, |types, of, cx| sets::elements(regex::REGEXP_SPLIT_TO_ARRAY, types, of, cx)),
+    defined(3204, "json_to_record", &[T::JSON], records::TO_RECORD),
+    defined(3205, "json_to_recordset", &[T::JSON], records::TO_RECORDSET),
     set(3208, "jsonb_each", &[T::JSONB], &[("key", T::TEXT), ("value", T::JSONB)], json::JSONB_EACH),
     set(3219, "jsonb_array_elements", &[T::JSONB], &[("value", T::JSONB)], json::JSONB_ARRAY_ELEMENTS),
     set(3259, "generate_series", &[T::NUMERIC, T::NUMERIC, T::NUMERIC], &[("", T::NUMERIC)], sets::GENERATE_SERIES_NUMERIC),
@@ -80,6 +92,8 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
         ..set(3425, "pg_partition_ancestors", &[T::REGCLASS], &[("relid", T::REGCLASS)], sets::NOTHING)
     },
     set(3465, "jsonb_array_elements_text", &[T::JSONB], &[("value", T::TEXT)], json::JSONB_ARRAY_ELEMENTS),
+    defined(3490, "jsonb_to_record", &[T::JSONB], records::TO_RECORD),
+    defined(3491, "jsonb_to_recordset", &[T::JSONB], records::TO_RECORDSET),
     set(3931, "jsonb_object_keys", &[T::JSONB], KEYS, json::JSONB_OBJECT_KEYS),
     set(3932, "jsonb_each_text", &[T::JSONB], &[("key", T::TEXT), ("value", T::TEXT)], json::JSONB_EACH_TEXT),
     set(3955, "json_array_elements", &[T::JSON], &[("value", T::JSON)], json::JSON_ARRAY_ELEMENTS),

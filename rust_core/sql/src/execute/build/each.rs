@@ -78,8 +78,10 @@ impl Builder<'_> {
                 meaning.type_of(*wanted).is_some_and(|wanted| same_form(wanted, given))
             };
             let columns = row.columns.iter().map(|(_, ty)| ty);
-            given.len() == row.args.len()
-                && call.types.len() == row.columns.len()
+            let defined = if row.columns.is_empty() { call.types.as_slice() } else { &[] };
+            given.len() == row.args.len() + 2 * defined.len()
+                && call.types.len() == row.columns.len() + defined.len()
+                && !defined.iter().any(|ty| ty.is_pseudo())
                 && row.args.iter().zip(given).all(fits)
                 && columns.zip(call.types.iter().copied()).all(fits)
         });

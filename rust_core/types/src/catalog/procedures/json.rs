@@ -2,6 +2,7 @@
 
 use super::{Procedure, immutable, loose, stable};
 use crate::TypeId as T;
+use crate::catalog::ROW_TO_JSON;
 use crate::catalog::Volatility::Stable;
 use crate::functions::json;
 
@@ -75,4 +76,5 @@ pub(super) const ROWS: &[Procedure] = &[
     // With what is left out.
     immutable(9044, "jsonb_set", &[T::JSONB, T::TEXT_ARRAY, T::JSONB], T::JSONB, json::JSONB_SET),
     immutable(9045, "jsonb_insert", &[T::JSONB, T::TEXT_ARRAY, T::JSONB], T::JSONB, json::JSONB_INSERT),
+    variadic(ROW_TO_JSON, "", (T::JSON, json::records::OF_FIELDS)),
 ];

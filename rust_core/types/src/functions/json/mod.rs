@@ -4,6 +4,7 @@
 //! same.
 
 pub mod pieces;
+pub(crate) mod records;
 pub(crate) mod rows;
 
 use phantom_base::{Error, Result, sqlstate};
