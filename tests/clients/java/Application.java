@@ -187,7 +187,11 @@ public class Application {
   }
 
   static void metadata() {
-    ask("getCatalogs", it -> it.getCatalogs());
+    // PhantomDB has no templates.
+    step("getCatalogs", db -> {
+      ResultSet found = db.getMetaData().getCatalogs();
+      while (found.next()) if (!found.getString(1).equals("template1")) say(row(found));
+    });
     ask("getSchemas", it -> it.getSchemas());
     ask("getTables", it -> it.getTables(null, "public", "%", null));
     ask("getTables of kinds", it -> it.getTables(null, null, "%", new String[] {"TABLE", "VIEW"}));
@@ -254,6 +258,8 @@ public class Application {
   static Object[] row(ResultSet found) throws SQLException {
     Object[] values = new Object[found.getMetaData().getColumnCount()];
     for (int at = 0; at < values.length; at++) {
+      // How much of a disk something takes is each server's own.
+      if (found.getMetaData().getColumnName(at + 1).equals("PAGES")) continue;
       Object value = found.getObject(at + 1);
       values[at] = value instanceof Array array ? array.getArray() : value;
     }
