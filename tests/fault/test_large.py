@@ -5,6 +5,7 @@
 
 import os
 import random
+import sys
 import threading
 import time
 from collections.abc import Sequence
@@ -115,7 +116,7 @@ def test_a_large_transaction_happens_or_does_not_whoever_is_killed(tmp_path: Pat
             wait_until(gateway, "no intent is left", lambda: not open_intents(cluster))
             cleared_s = time.monotonic() - killed_at
             there = check(cluster.nodes, load, there, mark)
-            print(
-                f"{len(killed)} killed at {had} open intents, none after {cleared_s:.1f} s;",
-                f"acknowledged: {load.committed}, there: {there == mark}",
+            sys.stdout.write(
+                f"{len(killed)} killed at {had} open intents, none after {cleared_s:.1f} s; "
+                f"acknowledged: {load.committed}, there: {there == mark}\n"
             )

@@ -155,7 +155,7 @@ impl Told {
             let body = heard.get(5..=len)?;
             match heard[0] {
                 b'D' => self.answer.rows.push(values(body)),
-                b'C' => self.answer.tag = text(body).0.to_owned(),
+                b'C' => text(body).0.clone_into(&mut self.answer.tag),
                 b'K' => {
                     let number =
                         |at: usize| u32::from_be_bytes(body[at..at + 4].try_into().unwrap());

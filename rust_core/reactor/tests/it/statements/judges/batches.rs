@@ -49,14 +49,14 @@ struct Batch {
 pub struct Batches {
     /// How long the rows are of small batches, and of large ones.
     lengths: [u64; 2],
-    batches: Map<u64, Batch>,
+    drawn: Map<u64, Batch>,
     /// Batches that were made, those that were removed, and scans.
     pub done: [u64; 3],
 }
 
 impl Batches {
     pub fn new(large: u64) -> Self {
-        Self { lengths: [3, large], batches: Map::new(), done: [0; 3] }
+        Self { lengths: [3, large], drawn: Map::new(), done: [0; 3] }
     }
 
     /// Draws a text.
@@ -67,7 +67,7 @@ impl Batches {
             2..=4 if !there.is_empty() => {
                 let nth = random.below(there.len() as u64) as usize;
                 let number = *there.iter().nth(nth).expect("it was counted");
-                self.batches.get_mut(&number).expect("it is there").fate = Fate::Leaving;
+                self.drawn.get_mut(&number).expect("it is there").fate = Fate::Leaving;
                 let (first, end) = (number * KEYS, (number + 1) * KEYS);
                 let text = format!("DELETE FROM parts WHERE id >= {first} AND id < {end}");
                 (Asked::Remove(number), text)
@@ -77,12 +77,12 @@ impl Batches {
     }
 
     fn with(&self, fate: Fate) -> Set<u64> {
-        let batches = self.batches.iter().filter(|(_, batch)| batch.fate == fate);
+        let batches = self.drawn.iter().filter(|(_, batch)| batch.fate == fate);
         batches.map(|(number, _)| *number).collect()
     }
 
     fn make(&mut self, random: &mut SeededRandom) -> (Asked, String) {
-        let number = self.batches.len() as u64 + 1;
+        let number = self.drawn.len() as u64 + 1;
         let (rows, length) = (1 + random.below(4), self.lengths[random.below(2) as usize]);
         let (first, end) = (number * KEYS, (number + 1) * KEYS);
         let row = |key: u64, n: u64| {
@@ -108,7 +108,7 @@ impl Batches {
         }
         let rolls_back = random.one_in(10);
         texts.push(if rolls_back { "ROLLBACK" } else { "COMMIT" }.to_owned());
-        self.batches.insert(number, Batch { rows, length, fate: Fate::Unknown, rolls_back });
+        self.drawn.insert(number, Batch { rows, length, fate: Fate::Unknown, rolls_back });
         (Asked::Make(number), texts.join("; "))
     }
 
@@ -119,7 +119,7 @@ impl Batches {
         });
         match asked {
             Asked::Make(number) => {
-                let batch = self.batches.get_mut(number).expect("it was sent");
+                let batch = self.drawn.get_mut(number).expect("it was sent");
                 if failed == Some(Failure::Nothing) || failed.is_none() && batch.rolls_back {
                     assert_eq!(batch.fate, Fate::Unknown, "{asked:?} was seen, and then undone");
                     batch.fate = Fate::Undone;
@@ -132,7 +132,7 @@ impl Batches {
                 }
             }
             Asked::Remove(number) => {
-                let batch = self.batches.get_mut(number).expect("it was there");
+                let batch = self.drawn.get_mut(number).expect("it was there");
                 match failed {
                     None => {
                         assert_eq!(answer.tag, format!("DELETE {}", batch.rows), "{asked:?}");
@@ -160,7 +160,7 @@ impl Batches {
             found.entry(row[0] / KEYS).or_default().push(row);
         }
         for (number, rows) in &found {
-            let batch = self.batches.get_mut(number).expect("somebody has made it");
+            let batch = self.drawn.get_mut(number).expect("somebody has made it");
             let key = |at: u64| [number * KEYS + at, batch.rows, batch.length];
             let all: Vec<_> = (0..batch.rows).map(key).collect();
             assert_eq!(rows, &all, "batch {number} is not as it was made");
@@ -171,7 +171,7 @@ impl Batches {
             }
         }
         // Whoever removes one meanwhile may be seen.
-        let stays = |number: &&u64| self.batches[*number].fate == Fate::There;
+        let stays = |number: &&u64| self.drawn[*number].fate == Fate::There;
         let lost: Vec<_> =
             there.iter().filter(stays).filter(|it| !found.contains_key(it)).collect();
         assert!(lost.is_empty(), "batches {lost:?} are there, and were not found");
