@@ -46,9 +46,14 @@ ABSENT_MAX = 5
 DIGITS = 14
 #: Where PostgreSQL may be done before it has computed all; it takes the first of an order for min.
 LEAVES_OUT = (" JOIN ", " LIMIT ", "min(", "max(", "bool_and(", "every(")
+#: Conditions of parts, which are computed in any order: one may decide before another fails.
+CONNECTS = (" AND ", " OR ", " IN (")
 FLOAT8, NUMERIC = 701, 1700
 ABSENT = "0A000"
 OUT_OF_RANGE = "22003"
+TOO_LARGE = "54000"
+#: A key of GROUP BY with a parameter that has no type: refused for that, or as no such key.
+UNTYPED_KEY = {("42P18", "42803"), ("42P08", "42803")}
 
 Shown = dict[str, object]
 
@@ -60,7 +65,7 @@ def error_of(answer: Answer) -> tuple[str, ...]:
 
 def is_of_data(answer: Answer) -> bool:
     """Whether values or rows made it fail, not the statement."""
-    return answer.sqlstate[:2] in {"22", "23"}
+    return answer.sqlstate[:2] in {"22", "23"} or answer.sqlstate == TOO_LARGE
 
 
 def prepared(db: Frontend, statement: drawn.Drawn) -> tuple[Answer, Shown]:
@@ -107,7 +112,9 @@ def is_met(theirs: Answer, ours: Answer, statement: drawn.Drawn) -> bool:
         return True
     if statement.is_grouped and theirs.sqlstate == OUT_OF_RANGE:
         return True
-    may_leave_out = any(word in statement.sql for word in LEAVES_OUT)
+    finds_nothing = any(tag.endswith(" 0") for tag in theirs.tags + ours.tags)
+    words = LEAVES_OUT + (CONNECTS if finds_nothing else ())
+    may_leave_out = any(word in statement.sql for word in words)
     return may_leave_out and (is_of_data(theirs) or is_of_data(ours))
 
 
@@ -138,7 +145,7 @@ class Both:
         ours, found = prepared(self.found, statement)
         if ours.sqlstate == ABSENT:
             return ABSENT
-        if wanted != found:
+        if wanted != found and (theirs.sqlstate, ours.sqlstate) not in UNTYPED_KEY:
             return f"{statement}\n  PostgreSQL {wanted}\n  PhantomDB  {found}"
         if theirs.errors or not set(theirs.parameter_types) <= drawn.NAMES.keys():
             return ""  # Such as what is taken from a date: nothing draws intervals.
@@ -209,6 +216,7 @@ PARAMETERS = [
     # Where any type does, a parameter gets none.
     "SELECT concat($1, 'a')",
     "SELECT concat($1, $1::int)",
+    "SELECT concat($1, $2) WHERE $2",
     "SELECT count($1) FROM x",
     "SELECT count(DISTINCT $1) FROM x",
     # Overloads that PhantomDB lacks stand for election.

@@ -446,10 +446,9 @@ impl<'a> Binder<'a> {
     /// Whether each parameter has its type wherever it stands: it may have got one elsewhere, after
     /// it stood where any type does (`$1 IS NULL`).
     fn check_parameters(&self, query: &Query) -> Result<()> {
-        let Some((index, location)) = untyped_parameter(query) else { return Ok(()) };
-        if self.parameters.get(usize::from(index)).copied().flatten().is_none() {
-            return Ok(()); // It has none at all, which is another error.
-        }
+        let Some((index, location)) = untyped_parameter(query, &self.parameters) else {
+            return Ok(());
+        };
         let message = format!("could not determine data type of parameter ${}", index + 1);
         Err(self.error(sqlstate::AMBIGUOUS_PARAMETER, location, message))
     }
@@ -469,20 +468,23 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// A parameter without a type, and where it stands.
-fn untyped_parameter(query: &Query) -> Option<(u16, i32)> {
+/// A parameter that has one of `types`, and where it stands without. To have none at all is another error.
+fn untyped_parameter(query: &Query, types: &[Option<TypeId>]) -> Option<(u16, i32)> {
     let mut untyped = None;
     query.for_each_expr(&mut |expr| {
         expr.any(&mut |expr| {
             if let ExprKind::Param(index) = expr.kind
                 && expr.ty == TypeId::UNKNOWN
+                && types.get(usize::from(index)).is_some_and(Option::is_some)
             {
                 untyped = untyped.or(Some((index, expr.typmod)));
             }
             untyped.is_some()
         });
     });
-    query.for_each_query(&mut |inside| untyped = untyped.or_else(|| untyped_parameter(inside)));
+    query.for_each_query(&mut |inside| {
+        untyped = untyped.or_else(|| untyped_parameter(inside, types));
+    });
     untyped
 }
 
