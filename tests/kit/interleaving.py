@@ -14,21 +14,22 @@ What is legal, and no difference:
 
 - Who reads waits in PostgreSQL for a change of the schema, and sees the table as it was in
   PhantomDB: such a line is left out. So is a change that must have a table for itself and waits
-  for readers.
+  for readers. Who locks rows waits for CREATE INDEX in PhantomDB alone.
 - Rows are locked in the order in which they are found, which is each server's own. While a
   session waits it may hold others there: nobody asks then for what is free (`NOWAIT`, `SKIP
   LOCKED`), and the script ends if PhantomDB has a session wait that PostgreSQL lets go on.
-- A new row that is wrong may be refused before its locks are there, or after, as may a change of
-  a table.
+- A row that is wrong may be refused before its locks are there, or after, as may a change of a
+  table.
 - Where a transaction keeps one snapshot, both end what it cannot go on with, and PhantomDB some
   more: a statement that has waited for a row which has changed, and `KEY SHARE` of such a row.
-  PostgreSQL refuses new rows whose parent is newer than the snapshot.
+  PostgreSQL refuses new rows whose parent, or a unique value of it, is newer than the snapshot.
 - Of several rows that break a foreign key, or that have changed, either is named.
 - Who is next of two that wait for the same is open: the second line that would wait is left out.
 - Of two that wait for each other either is ended, and the script with it.
 """
 
 import select
+import time
 from collections.abc import Generator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -65,6 +66,8 @@ FAIL = "ROLLBACK TO again; RELEASE again; SELECT 1 / 0"
 DEADLOCK, SERIALIZATION, BROKEN_RULE = "40P01", "40001", "23503"
 #: How long two may wait for each other, in seconds.
 DEADLOCK_S = 15.0
+#: How long a statement may take that waits for nobody, in seconds.
+SILENT_S = 45.0
 
 
 class Line(NamedTuple):
@@ -133,6 +136,11 @@ class Sessions:
         pids = {int(pid or 0) for (pid,) in found.values()}
         return {name for name, pid in self.pids.items() if pid in pids}
 
+    def wants_table(self, name: str) -> bool:
+        """Whether a session waits for a table and not for a row."""
+        sql = f"SELECT FROM pg_locks WHERE pid = {self.pids[name]} AND NOT granted"
+        return self.observer.query(f"{sql} AND locktype = 'relation'").tags == ["SELECT 1"]
+
     def ask(self, name: str, sql: str) -> Running:
         """Run a statement."""
         session = self.by_name[name]
@@ -151,9 +159,12 @@ class Sessions:
     def _has_answered(self, name: str) -> bool:
         """Wait until a session is answered or waits itself; whether it is answered."""
         session = self.by_name[name]
+        end = time.monotonic() + SILENT_S
         while not select.select([session.socket], [], [], LOOK_AGAIN_S)[0]:
             if self.blocking(name):
                 return False
+            if time.monotonic() > end:
+                raise Differs(f"{name} is not answered, and waits for nobody")
         return True
 
 
@@ -171,6 +182,8 @@ class Oracle(Sessions):
 
     def run(self, name: str, sql: str) -> Running:
         """Run a line, with a savepoint before it, and in a block if it is in none."""
+        if sql.startswith("SET") and self.status[name] == "I":
+            return (yield from self.ask(name, sql))
         if sql.startswith(OF_BLOCKS) or self.status[name] == "E":
             answer = yield from self.ask(name, sql)
             begun = self._begun[name]
@@ -213,10 +226,10 @@ class Oracle(Sessions):
             self.instead[name] = first
         return second
 
-    def wants_table(self, name: str) -> bool:
-        """Whether a session waits for a table and not for a row."""
-        sql = f"SELECT FROM pg_locks WHERE pid = {self.pids[name]} AND NOT granted"
-        return self.observer.query(f"{sql} AND locktype = 'relation'").tags == ["SELECT 1"]
+    def makes_index(self) -> bool:
+        """Whether a session has a table as CREATE INDEX has it."""
+        sql = "SELECT FROM pg_locks WHERE locktype = 'relation' AND mode = 'ShareLock'"
+        return self.observer.query(sql).tags != ["SELECT 0"]
 
     def take_back(self, name: str) -> None:
         """Have it that a line which waits was never sent."""
@@ -313,8 +326,12 @@ class Interleaving:
             answer = advance(ours)
             if answer and (self.oracle.status[name] == "I" or self.oracle.wants_table(name)):
                 return Ended.OTHER_LOCKS
+            if answer and answer.sqlstate[:2] in {"22", "23"}:
+                return Ended.OTHER_LOCKS
             self.waiting[name] = Waiting(sql, theirs, ours, answer)
             return None
+        if any(it.answer for it in self.waiting.values()):
+            return Ended.OTHER_LOCKS
         sockets = [self.found.by_name[it].socket for it in (name, *of_others)]
         if advance(ours) is None and not select.select(sockets, [], [], DEADLOCK_S)[0]:
             raise Differs(f"{name} and {of_others} wait for each other for ever")
@@ -341,6 +358,8 @@ class Interleaving:
         if found is None:
             if self.waiting or wanted.errors or sql.startswith(("CREATE", *EXCLUSIVE)):
                 return Ended.OTHER_LOCKS
+            if self.found.wants_table(name) and self.oracle.makes_index():
+                return Ended.OTHER_LOCKS
             raise Differs(f"{sql}\n  waits for {self.found.blocking(name)} in PhantomDB alone")
         if self._may_differ(name, sql, (wanted, found), has_waited=has_waited):
             return Ended.EITHER_IS_RIGHT
@@ -358,6 +377,8 @@ class Interleaving:
         if name not in self.steady:
             return False
         wanted, found = (answer.sqlstate for answer in answers)
+        if wanted == SERIALIZATION and not found:
+            return "FOR KEY SHARE" in answers[0].error.get("W", "")  # Its look at a parent.
         if found == SERIALIZATION:
             return has_waited or wanted[:2] == BROKEN_RULE[:2] or "KEY SHARE" in sql
         return (wanted == BROKEN_RULE and not found) or (wanted, found[:2]) == (SERIALIZATION, "23")

@@ -395,6 +395,28 @@ SCRIPTS = {
         b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
         a COMMIT
     """,
+    "a savepoint gives back locks of all kinds, and keeps those from before it": """
+        a BEGIN
+        a SELECT k FROM pair WHERE k = 1 FOR SHARE
+        a SAVEPOINT s
+        a SELECT k FROM pair FOR UPDATE
+        a INSERT INTO pair SELECT n, 0 FROM generate_series(4, 60000) n
+        a CREATE INDEX ON pair (v)
+        a ROLLBACK TO s
+        b SET lock_timeout = '10s'
+        b INSERT INTO pair VALUES (4, 44)
+        b SELECT k FROM pair ORDER BY k FOR SHARE SKIP LOCKED
+        b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
+        a COMMIT
+    """,
+    "ON CONFLICT keeps no more of a row than it has changed": """
+        a BEGIN
+        a INSERT INTO pair VALUES (1, 0) ON CONFLICT (k) DO UPDATE SET v = 11
+        a INSERT INTO pair VALUES (1, 0), (2, 0), (4, 0) ON CONFLICT DO NOTHING
+        b SELECT k FROM pair ORDER BY k FOR KEY SHARE SKIP LOCKED
+        b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
+        a COMMIT
+    """,
 }
 
 

@@ -24,6 +24,7 @@
 /// 256  statements that find out what is in a table
 /// 512  writes for the leader of one term alone, and the question whether one has committed
 /// 1024 answers to heartbeats that tell of a full disk which still takes what makes room
+/// 2048 word to a leader that a transaction has gone back to a savepoint
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -35,7 +36,8 @@ pub const FEATURES: u64 = 1
     | DATABASES
     | ANALYSES
     | TERMS
-    | REMOVALS;
+    | REMOVALS
+    | SAVEPOINTS;
 
 /// The second of them.
 const SUMS: u64 = 2;
@@ -57,6 +59,8 @@ const ANALYSES: u64 = 256;
 const TERMS: u64 = 512;
 /// The eleventh.
 const REMOVALS: u64 = 1024;
+/// The twelfth.
+const SAVEPOINTS: u64 = 2048;
 
 mod catalog;
 pub mod claim;

@@ -7,6 +7,8 @@
 //! close it is told and does not wait. A session may have two owners, one for its transaction and one for
 //! locks that outlast it: such *companions* keep each other from nothing, and who waits for one waits for both.
 //!
+//! Who wants a key in a mode that keeps nothing from its holders, nor from any who wait for it, does not queue.
+//!
 //! An owner that has been proposed has a commit timestamp; reads at or above it wait until its entry is
 //! applied or refused. Reads take nothing.
 //!
@@ -19,6 +21,8 @@
 //! NO KEY UPDATE                    x        x            x
 //! UPDATE                  x        x        x            x
 //! ```
+
+mod undo;
 
 use std::collections::VecDeque;
 use std::collections::btree_map::Entry;
@@ -110,8 +114,8 @@ struct Queue {
 /// What an owner has.
 #[derive(Debug, Default)]
 struct Holding {
-    /// The keys that it is a holder of, in the order in which it became one.
-    keys: Vec<Vec<u8>>,
+    /// The keys that it has got, or got in a higher mode, in that order; each with the mode that it had before.
+    taken: Vec<(Vec<u8>, Option<Mode>)>,
     /// Set when it is proposed.
     commit: Option<Timestamp>,
     /// Reads that wait for its end.
@@ -153,22 +157,22 @@ impl Queue {
                 // Whoever waits may wait for a companion.
                 let has_it =
                     held.is_some() || companions.iter().any(|it| self.mode_of(*it).is_some());
-                !has_it && !self.behind.is_empty() || self.is_closed_to(owner, companions, mode)
+                let is_behind = self.behind.iter().any(|(_, wanted)| wanted.conflicts(mode));
+                !has_it && is_behind || self.is_closed_to(owner, companions, mode)
             }
         }
     }
 
-    /// Makes an owner a holder, or raises what it holds; whether it is new.
-    fn admit(&mut self, owner: Owner, mode: Mode) -> bool {
+    /// Makes an owner a holder, or raises what it holds; returns what it held before.
+    fn admit(&mut self, owner: Owner, mode: Mode) -> Option<Mode> {
         let all = [&mut self.holder].into_iter().chain(&mut self.beside);
         for (holder, held) in all {
             if *holder == owner {
-                *held = mode.max(*held);
-                return false;
+                return Some(std::mem::replace(held, mode.max(*held)));
             }
         }
         self.beside.push((owner, mode));
-        true
+        None
     }
 
     /// Lets a holder go; whether another one is left.
@@ -200,19 +204,20 @@ impl Admissions {
         let holding = self.owners.entry(owner).or_default();
         assert!(holding.waiting.is_none(), "{owner} asks for one thing at a time");
         let companions = holding.companions.clone();
-        let had_any = !holding.keys.is_empty();
+        let had_any = !holding.taken.is_empty();
         let mut missing = Vec::new();
         for (key, mode) in wanted {
             match self.queues.entry(key) {
                 Entry::Vacant(free) => {
-                    holding.keys.push(free.key().clone());
+                    holding.taken.push((free.key().clone(), None));
                     let (beside, behind) = (Vec::new(), VecDeque::new());
                     free.insert(Queue { holder: (owner, mode), beside, behind });
                 }
                 Entry::Occupied(mut taken) => {
                     if !taken.get().keeps_waiting(owner, &companions, mode) {
-                        if taken.get_mut().admit(owner, mode) {
-                            holding.keys.push(taken.key().clone());
+                        let before = taken.get_mut().admit(owner, mode);
+                        if before < Some(mode) {
+                            holding.taken.push((taken.key().clone(), before));
                         }
                         continue;
                     }
@@ -231,7 +236,7 @@ impl Admissions {
         if missing.is_empty() {
             return Asked::Held;
         }
-        let holds_any = !holding.keys.is_empty();
+        let holds_any = !holding.taken.is_empty();
         holding.waiting = Some(request);
         self.waits.insert(request, Wait { owner, missing });
         // Nobody waits for who has just come and has nothing.
@@ -406,7 +411,7 @@ impl Admissions {
                 self.owners.get_mut(companion).expect("companions know of each other's end");
             other.companions.retain(|it| *it != owner);
         }
-        for key in &holding.keys {
+        for (key, _) in holding.taken.iter().filter(|(_, before)| before.is_none()) {
             self.leave(key, owner, &mut ready);
         }
         for reader in holding.readers {
@@ -424,59 +429,6 @@ impl Admissions {
     pub fn give_up(&mut self, owner: Owner) -> Vec<RequestId> {
         let waiting = self.owners.get(&owner).and_then(|holding| holding.waiting);
         waiting.map_or_else(Vec::new, |request| self.leave_queues(request))
-    }
-
-    /// How much an owner has taken so far: what `finish_since` takes.
-    pub fn mark(&self, owner: Owner) -> usize {
-        self.owners.get(&owner).map_or(0, |holding| holding.keys.len())
-    }
-
-    /// Lets go what an owner has taken since a mark; locks that it had before stay, in the mode that
-    /// they have now. Returns the requests that may go on.
-    pub fn finish_since(&mut self, owner: Owner, mark: usize) -> Vec<RequestId> {
-        let mut ready = self.give_up(owner);
-        let Some(holding) = self.owners.get_mut(&owner) else { return ready };
-        let later = holding.keys.split_off(mark.min(holding.keys.len()));
-        for key in &later {
-            self.leave(key, owner, &mut ready);
-        }
-        ready
-    }
-
-    /// Lets go those of some keys, sorted, that an owner has taken since a mark. Returns the requests that
-    /// may go on.
-    pub fn release(&mut self, owner: Owner, mark: usize, keys: &[Vec<u8>]) -> Vec<RequestId> {
-        let mut ready = Vec::new();
-        let Some(holding) = self.owners.get_mut(&owner) else { return ready };
-        let later = holding.keys.split_off(mark.min(holding.keys.len()));
-        let (gone, stays): (Vec<_>, Vec<_>) =
-            later.into_iter().partition(|key| keys.binary_search(key).is_ok());
-        holding.keys.extend(stays);
-        for key in &gone {
-            self.leave(key, owner, &mut ready);
-        }
-        ready
-    }
-
-    /// Leaves an owner a key that it holds in a lower mode, or not at all. Returns the requests that may go on.
-    pub fn lower(&mut self, owner: Owner, key: &[u8], left: Option<Mode>) -> Vec<RequestId> {
-        let mut ready = Vec::new();
-        let Some(queue) = self.queues.get_mut(key) else { return ready };
-        if queue.mode_of(owner).is_none() {
-            return ready;
-        }
-        let Some(mode) = left else {
-            let holding = self.owners.get_mut(&owner).expect("queues name owners");
-            holding.keys.retain(|held| held != key);
-            self.leave(key, owner, &mut ready);
-            return ready;
-        };
-        let all = [&mut queue.holder].into_iter().chain(&mut queue.beside);
-        for (_, held) in all.filter(|(holder, _)| *holder == owner) {
-            *held = mode.min(*held);
-        }
-        self.promote(key, &mut ready);
-        ready
     }
 
     /// Takes a request out of all queues in which it waits.
@@ -506,7 +458,7 @@ impl Admissions {
         };
         let wait = self.waits.get(&next).expect("queues name requests that wait");
         queue.holder = (wait.owner, mode);
-        self.granted(next, key, true, ready);
+        self.granted(next, key, None, ready);
         self.promote(key, ready);
     }
 
@@ -521,8 +473,8 @@ impl Admissions {
                 return;
             }
             queue.behind.pop_front();
-            let is_new = queue.admit(owner, mode);
-            self.granted(next, key, is_new, ready);
+            let before = queue.admit(owner, mode);
+            self.granted(next, key, before, ready);
         }
     }
 
@@ -531,15 +483,13 @@ impl Admissions {
         &mut self,
         request: RequestId,
         key: &[u8],
-        is_new: bool,
+        before: Option<Mode>,
         ready: &mut Vec<RequestId>,
     ) {
         let wait = self.waits.get_mut(&request).expect("only who waits is granted anything");
         wait.missing.retain(|missing| missing != key);
         let holding = self.owners.get_mut(&wait.owner).expect("waits name owners");
-        if is_new {
-            holding.keys.push(key.to_vec());
-        }
+        holding.taken.push((key.to_vec(), before));
         if wait.missing.is_empty() {
             holding.waiting = None;
             self.waits.remove(&request);
@@ -587,7 +537,11 @@ impl Admissions {
                 if others.any(excludes) {
                     broken.push(format!("{key:?} has holders that exclude each other"));
                 }
-                if !self.owners.get(owner).is_some_and(|holding| holding.keys.contains(key)) {
+                if !self
+                    .owners
+                    .get(owner)
+                    .is_some_and(|holding| holding.taken.contains(&(key.clone(), None)))
+                {
                     broken.push(format!("{key:?} is held by {owner}, who does not know it"));
                 }
             }

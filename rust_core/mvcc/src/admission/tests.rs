@@ -347,3 +347,27 @@ fn a_lock_that_is_kept_in_a_lower_mode_leaves_room() {
     }
     assert!(locks.is_empty());
 }
+
+#[test]
+fn what_was_raised_since_a_mark_is_lowered_again_and_no_further() {
+    let mut locks = Admissions::default();
+    assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::Share), Asked::Held);
+    let mark = locks.mark(1);
+    assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), Asked::Held);
+    assert_eq!(locks.lock_all(2, 2, keys(&["a", "b"]), Mode::KeyShare), Asked::Waits);
+    assert_eq!(locks.lock_all(3, 3, keys(&["a", "b"]), Mode::Share), Asked::Waits);
+    assert_eq!(locks.narrow(1, mark, |_| Some(Mode::NoKeyUpdate)), [2]);
+    assert_eq!(locks.finish_since(1, mark), [3]);
+    assert!(locks.holds(1, b"a", Mode::Share) && !locks.holds(1, b"b", Mode::KeyShare));
+    assert_eq!((locks.mark(1), locks.check()), (mark, Vec::new()));
+}
+
+#[test]
+fn who_keeps_nothing_from_those_that_wait_passes_them() {
+    let mut locks = Admissions::default();
+    assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::NoKeyUpdate), Asked::Held);
+    assert_eq!(locks.lock_all(2, 2, keys(&["a"]), Mode::NoKeyUpdate), Asked::Waits);
+    assert_eq!(locks.lock_all(3, 3, keys(&["a"]), Mode::KeyShare), Asked::Held);
+    assert_eq!(locks.lock_all(4, 4, keys(&["a"]), Mode::Update), Asked::Waits);
+    assert_eq!(locks.lock_all(5, 5, keys(&["a"]), Mode::KeyShare), Asked::Waits);
+}

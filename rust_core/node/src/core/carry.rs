@@ -195,7 +195,9 @@ impl NodeCore {
     fn heed_peer(&mut self, gateway: NodeId, message: ToLeader) {
         let group = match &message {
             ToLeader::Run(fragment) => Some(fragment.group),
-            ToLeader::End(group, _) | ToLeader::Leave(group, ..) => Some(*group),
+            ToLeader::End(group, _) | ToLeader::Leave(group, ..) | ToLeader::Undo(group, ..) => {
+                Some(*group)
+            }
             ToLeader::Credit(flow, _) | ToLeader::Cancel(flow) => {
                 // None has what has ended meanwhile.
                 self.leaders.group_of(Origin { gateway, flow: *flow })

@@ -77,6 +77,8 @@ pub enum Input {
     End(GroupId, TxnId),
     /// One that goes on gives advisory locks back, or keeps them in a lower mode.
     Leave(GroupId, TxnId, Vec<(Vec<u8>, Option<Mode>)>),
+    /// One that goes on takes back what its flows have done, from this one on.
+    Undo(GroupId, TxnId, FlowId),
     /// The link to a peer is gone.
     PeerGone(NodeId),
     /// Time has passed.

@@ -148,6 +148,7 @@ impl Gateway {
             Input::AskToCancel(owner) => self.ask_to_cancel(owner),
             Input::End(group, txn) => self.end(group, txn),
             Input::Leave(group, txn, locks) => self.leave(group, txn, locks),
+            Input::Undo(group, txn, from) => self.undo(context, (group, txn), from),
             Input::PeerGone(peer) => self.peer_gone(context, peer),
             Input::Time => self.look(context),
         }
@@ -191,6 +192,19 @@ impl Gateway {
     fn leave(&mut self, group: GroupId, txn: TxnId, locks: Vec<(Vec<u8>, Option<Mode>)>) {
         let Some(Holder { leader, .. }) = self.transactions.get(&txn) else { return };
         self.tell_holder(*leader, group, ToLeader::Leave(group, txn, locks));
+    }
+
+    /// The name that the next flow gets; later ones are greater.
+    pub fn next_flow(&self) -> FlowId {
+        self.next_flow
+    }
+
+    /// A leader of an older release is not told, and keeps the locks until the end.
+    fn undo(&mut self, context: Context<'_>, (group, txn): (GroupId, TxnId), from: FlowId) {
+        let Some(Holder { leader, .. }) = self.transactions.get(&txn) else { return };
+        if context.leaders.named_by_all() & crate::SAVEPOINTS != 0 {
+            self.tell_holder(*leader, group, ToLeader::Undo(group, txn, from));
+        }
     }
 
     fn tell_holder(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {

@@ -6,7 +6,7 @@ use phantom_base::{Error, GroupId, Nanos, NodeId, Term, Timestamp};
 use phantom_mvcc::Mode;
 use phantom_raft::Outcome;
 
-use super::work::{Fragment, Origin, Reply, Staleness, ToLeader};
+use super::work::{FlowId, Fragment, Origin, Reply, Staleness, ToLeader};
 use super::{NoRoom, RequestId, Shared, Task, Worked};
 use crate::replication::entry::{NewEntry, TxnId};
 
@@ -20,6 +20,8 @@ pub enum Input {
     End(TxnId),
     /// It goes on, and gives advisory locks back or keeps them in a lower mode.
     Leave(TxnId, Vec<(Vec<u8>, Option<Mode>)>),
+    /// One that goes on takes back what its flows have done, from this one on.
+    Undo(TxnId, FlowId),
     /// A gateway wants no more. What is proposed goes on; how it ends is still told.
     Cancel(Origin),
     /// The link to a gateway is gone: nobody waits for its flows, and nothing of them is answered.
@@ -53,6 +55,7 @@ impl Input {
             ToLeader::Cancel(flow) => Self::Cancel(Origin { gateway, flow }),
             ToLeader::End(_, txn) => Self::End(txn),
             ToLeader::Leave(_, txn, locks) => Self::Leave(txn, locks),
+            ToLeader::Undo(_, txn, from) => Self::Undo(txn, from),
         }
     }
 }

@@ -157,6 +157,7 @@ impl GroupLeader {
             Input::Cancel(origin) => self.cancel(context, origin),
             Input::End(txn) => self.end_transaction(txn),
             Input::Leave(txn, locks) => self.leave_locks(txn, &locks),
+            Input::Undo(txn, from) => self.undo(txn, from),
             Input::GatewayGone(gateway) => self.gateway_gone(context, gateway),
             Input::Led(term) => self.led(context, term),
             Input::Lost => self.lost(context),
@@ -243,7 +244,7 @@ impl GroupLeader {
             mark: 0,
             staleness,
         };
-        let part = (self.enter(scope, origin.gateway, commits), overlay);
+        let part = (self.enter(scope, origin, commits), overlay);
         let mut active = Active::new(origin, part, job, budget, statement, &context.shared.memory);
         (active.lock_timeout_ms, active.intents) = (lock_timeout_ms, committed);
         self.active.insert(request, Box::new(active));
@@ -363,7 +364,9 @@ impl GroupLeader {
         self.give_up_intents(active.intents.iter().copied());
         let Scope { owner, txn, .. } = active.scope;
         if active.scope.keeps() {
-            self.freed.extend(self.admissions.give_up(owner));
+            if self.is_latest(&active) {
+                self.freed.extend(self.admissions.give_up(owner));
+            }
         } else {
             if let Job::Commit(_) = active.job {
                 self.commit_ended(txn);

@@ -6,11 +6,11 @@
 //! then what becomes of its rows. Until it is proposed it can be cancelled.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, NodeId, Result, Timestamp, sqlstate};
+use phantom_base::{Error, Map, NodeId, Result, Timestamp, sqlstate};
 use phantom_mvcc::{Mode, Overlay};
-use phantom_sql::bound::{Command, RowLock};
+use phantom_sql::bound::{Command, Insert, RowLock};
 use phantom_sql::catalog::Table;
-use phantom_sql::execute::{RowWrite, StoredRow, concurrent_update};
+use phantom_sql::execute::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_sql::point::{PointPlan, Touched};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, Dictionary, Draws, EvalContext, Meter, NO_TYPMOD, format};
@@ -19,8 +19,8 @@ use super::active::{Answer, Job, Stage, Task};
 use super::rows::rows_for;
 use super::sequences::Calls;
 use super::steps::StepsJob;
-use super::storage::relation_of;
-use super::transactions::locks::mode_of;
+use super::storage::{relation_of, whole_key};
+use super::transactions::locks::{mode_of, mode_of_write};
 use super::work::{Call, Query};
 use super::{Context, ENTRY_BYTES_MAX, GroupLeader, RequestId};
 
@@ -142,12 +142,15 @@ impl PointJob {
         Ok(Evaluated { answer, writes: effect.writes })
     }
 
+    /// The INSERT, if it is one with ON CONFLICT.
+    fn on_conflict(&self) -> Option<&Insert> {
+        let Command::Insert(insert) = &self.planned.query.command else { return None };
+        (insert.skip_conflicts || insert.update.is_some()).then_some(insert)
+    }
+
     /// The rows that ON CONFLICT is about, of those that were found.
     fn in_conflict<'a>(&self, found: &'a [Option<StoredRow>]) -> Vec<&'a StoredRow> {
-        let Command::Insert(insert) = &self.planned.query.command else { return Vec::new() };
-        if !insert.skip_conflicts && insert.update.is_none() {
-            return Vec::new();
-        }
+        let Some(insert) = self.on_conflict() else { return Vec::new() };
         let own = self.tables().first().map(|table| table.oid);
         let is_arbiter = |(table, _, refers): (&Arc<Table>, &Vec<u8>, bool)| {
             let index = if own == Some(table.oid) { 0 } else { table.oid };
@@ -279,6 +282,32 @@ impl GroupLeader {
         }
     }
 
+    /// INSERT .. ON CONFLICT has locked its keys as those of new rows. Its transaction keeps what that needs
+    /// which it has come to write.
+    fn leave_unneeded(&mut self, request: RequestId, writes: &[RowWrite]) {
+        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let Job::Point(job) = &mut active.job else { return };
+        if !active.scope.keeps() || job.on_conflict().is_none() {
+            return;
+        }
+        // Should it have to look again, it asks for what it lacks then.
+        job.expects_rows = true;
+        let of_parents = |(key, mode)| (key, (mode == Mode::KeyShare).then_some(mode));
+        let of_write = |write: &RowWrite| {
+            let was_there = matches!(write.seen, Seen::Version(_));
+            (whole_key(write), Some(mode_of_write(was_there, write.row.is_some())))
+        };
+        let mut needed: Map<Vec<u8>, Option<Mode>> = Map::new();
+        for (key, mode) in
+            job.latched_keys().into_iter().map(of_parents).chain(writes.iter().map(of_write))
+        {
+            let most = needed.entry(key).or_default();
+            *most = mode.max(*most);
+        }
+        let needed = |key: &[u8]| needed.get(key).copied().unwrap_or(Some(Mode::Update));
+        self.freed.extend(self.admissions.narrow(active.scope.owner, active.scope.mark, needed));
+    }
+
     /// Whether a request has found no row where it expected one.
     fn wants_more(&mut self, request: RequestId, found: &[Option<StoredRow>]) -> bool {
         let active = self.active.get(&request).expect("a request in hand is active");
@@ -393,6 +422,7 @@ impl GroupLeader {
                 self.prove(context, request, takes_locks, Ok(answer));
             }
             Ok(Evaluated { answer, writes }) => {
+                self.leave_unneeded(request, &writes);
                 self.write(context, request, &planned.tables, &writes, answer);
             }
         }

@@ -226,6 +226,7 @@ fn said(message: &ToLeader) -> String {
         ToLeader::Credit(flow, bytes) => format!("credit {flow}, {bytes} bytes"),
         ToLeader::Cancel(flow) => format!("cancel {flow}"),
         ToLeader::End(group, txn) => format!("end of transaction {} in group {}", txn[0], group.0),
+        ToLeader::Undo(_, txn, from) => format!("transaction {} undoes from {from} on", txn[0]),
         ToLeader::Leave(_, txn, locks) => format!("transaction {} leaves {locks:?}", txn[0]),
     }
 }

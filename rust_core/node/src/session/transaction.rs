@@ -4,7 +4,7 @@
 //! What a leader has of it may be lost at any time; the commit says then whether it was needed.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Map, Set, Timestamp, sqlstate};
+use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, Overlay, Own};
 use phantom_sql::bound::Command;
@@ -20,8 +20,11 @@ use super::{Below, SessionId, Sessions};
 use crate::catalog::{own_objects, own_statistics, seen_from};
 use crate::gateway::{Input, Owner, Part, Start};
 use crate::leader::ENTRY_BYTES_MAX;
-use crate::leader::work::{Finish, Grant, Kept, Level, Work};
+use crate::leader::work::{Finish, FlowId, Grant, Kept, Level, Work};
 use crate::replication::entry::{BoundTable, TxnId};
+
+/// Keys of advisory locks, and the modes in which they are still held.
+type Left = Vec<(Vec<u8>, Option<Mode>)>;
 
 /// A transaction of several statements.
 pub struct Transaction {
@@ -61,19 +64,19 @@ struct Savepoint {
     intents: usize,
     /// How many advisory locks it had.
     locks: usize,
-    /// Whether it may have locked rows then that it had not written: nobody here knows which.
-    had_grant: bool,
+    /// Flows from this one on came after it: their leader knows what they have locked.
+    flow: FlowId,
 }
 
 impl Savepoint {
-    fn of(transaction: &Transaction) -> Self {
+    fn of(transaction: &Transaction, flow: FlowId) -> Self {
         Self {
             before: Map::new(),
             bytes: 0,
             tables: transaction.tables.len(),
             intents: transaction.intents.len(),
             locks: transaction.locks.len(),
-            had_grant: transaction.grant.is_some() || transaction.changes_catalog,
+            flow,
         }
     }
 
@@ -167,17 +170,14 @@ impl Transaction {
         Ok(kept.count)
     }
 
-    /// Takes back what was written since a savepoint, which stays; returns what is left of the locks that were
-    /// taken since: of all advisory ones, and of rows that it has written first since then.
-    fn roll_back_to(&mut self, savepoint: usize) -> Vec<(Vec<u8>, Option<Mode>)> {
-        let mut has_locked = self.locks.len();
-        let (mut since, mut had_grant) = (Set::new(), false);
-        let changes_catalog = self.changes_catalog;
-        for Savepoint { before, tables, intents, locks, had_grant: had, .. } in
+    /// Takes back what was written since a savepoint, which stays; returns what is left of the advisory
+    /// locks that were taken since, and the first flow since.
+    fn roll_back_to(&mut self, savepoint: usize) -> (Left, FlowId) {
+        let (mut has_locked, mut from) = (self.locks.len(), FlowId::MAX);
+        for Savepoint { before, tables, intents, locks, flow, .. } in
             self.savepoints.drain(savepoint..).rev()
         {
-            (has_locked, had_grant) = (locks, had || changes_catalog);
-            since.extend(before.keys().cloned());
+            (has_locked, from) = (locks, flow);
             // Some may have been made since, and were never there.
             self.tables.truncate(tables);
             self.intents.truncate(intents);
@@ -186,13 +186,9 @@ impl Transaction {
                 overlay.put_back(key, before);
             }
         }
-        let mut left = self.locks.go_back(has_locked);
-        self.savepoints.push(Savepoint { had_grant, ..Savepoint::of(self) });
-        if !had_grant {
-            let gone = since.into_iter().filter(|key| self.overlay.get(key).is_none());
-            left.extend(gone.map(|key| (key, None)));
-        }
-        left
+        let left = self.locks.go_back(has_locked);
+        self.savepoints.push(Savepoint::of(self, from));
+        (left, from)
     }
 
     /// Whether it has written a row under a whole key.
@@ -424,15 +420,17 @@ impl Sessions {
 
     pub(super) fn savepoint(&mut self, below: &mut Below<'_>, id: SessionId) {
         let transaction = self.transaction(below, id);
-        let savepoint = Savepoint::of(transaction);
+        let savepoint = Savepoint::of(transaction, below.gateway.next_flow());
         transaction.savepoints.push(savepoint);
     }
 
     pub(super) fn roll_back_to(&mut self, below: &mut Below<'_>, id: SessionId, savepoint: usize) {
         let session = self.live.get_mut(&id).expect("it has just asked");
         let transaction = session.transaction.as_mut().expect("it has savepoints");
-        let left = transaction.roll_back_to(savepoint);
-        if let Some(group) = transaction.group.filter(|_| !left.is_empty()) {
+        let (left, from) = transaction.roll_back_to(savepoint);
+        let Some(group) = transaction.group else { return };
+        below.tell(Input::Undo(group, transaction.txn, from));
+        if !left.is_empty() {
             below.tell(Input::Leave(group, transaction.txn, left));
         }
     }

@@ -11,6 +11,7 @@
 //!                  advisory locks, the pid of the session if it is one's, and the term in which it may run
 //!               [5, group, txn]                                its end without a commit
 //!               [6, group, txn, left]                          it goes on without advisory locks
+//!               [7, group, txn, flow]                          and without all from that flow on
 //! work          [0, is point, hash, tree | null, [value | null..], eval]   a query
 //!               [1, [[relation, key | null]..]]                            read system rows
 //!               [2, [[relation, key, value | null, seen | null]..]]        write system rows
@@ -78,6 +79,9 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
         ToLeader::Cancel(flow) => out.array(2).and_then(|out| out.u8(3)?.u64(*flow)).map(|_| ()),
         ToLeader::End(group, txn) => {
             out.array(3).and_then(|out| out.u8(5)?.u64(group.0)?.bytes(txn)).map(|_| ())
+        }
+        ToLeader::Undo(group, txn, from) => {
+            out.array(4).and_then(|out| out.u8(7)?.u64(group.0)?.bytes(txn)?.u64(*from)).map(|_| ())
         }
         ToLeader::Leave(group, txn, locks) => {
             let head = out.array(4).and_then(|out| out.u8(6)?.u64(group.0)?.bytes(txn));
@@ -158,11 +162,14 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
             let txn = input.bytes()?.try_into();
             ToLeader::End(group, txn.map_err(|_| Wrong::message("a transaction's id"))?)
         }
-        (6, 4) => {
+        (tag @ (6 | 7), 4) => {
             let group = GroupId(input.u64()?);
             let txn =
                 input.bytes()?.try_into().map_err(|_| Wrong::message("a transaction's id"))?;
-            ToLeader::Leave(group, txn, read_left(&mut input)?)
+            match tag {
+                6 => ToLeader::Leave(group, txn, read_left(&mut input)?),
+                _ => ToLeader::Undo(group, txn, input.u64()?),
+            }
         }
         (2, 3) => ToLeader::Credit(input.u64()?, input.u64()?),
         (3, 2) => ToLeader::Cancel(input.u64()?),

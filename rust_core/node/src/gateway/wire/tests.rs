@@ -35,7 +35,7 @@ fn own(row: Option<&[u8]>) -> Own {
 }
 
 /// What a session asks about advisory locks, which it has already.
-fn advisory() -> [ToLeader; 3] {
+fn advisory() -> [ToLeader; 4] {
     let left = vec![(vec![1], None), (vec![2], Some(Mode::Share))];
     let take = AdvisoryAsk::Take { key: vec![1], mode: Mode::Update, waits: true };
     let run = |beside, ask| {
@@ -46,7 +46,12 @@ fn advisory() -> [ToLeader; 3] {
         ToLeader::Run(Fragment { finish: Finish::Keep, pid, held: Some(held), ..fragment })
     };
     let leave = run(Some([4; 16]), AdvisoryAsk::Leave(left.clone()));
-    [run(None, take), leave, ToLeader::Leave(GroupId(2), [3; 16], left)]
+    [
+        run(None, take),
+        leave,
+        ToLeader::Leave(GroupId(2), [3; 16], left),
+        ToLeader::Undo(GroupId(2), [3; 16], 9),
+    ]
 }
 
 /// A part of a transaction, its commit, and a part whose leader has its rows.

@@ -43,7 +43,7 @@ pub(in crate::leader) struct GivenUp {
 }
 
 /// What is locked for as long as intents are open.
-fn key_of_intents(at: Timestamp) -> Vec<u8> {
+pub(super) fn key_of_intents(at: Timestamp) -> Vec<u8> {
     RelationId::INTENTS.key(&at.0.to_be_bytes())
 }
 
@@ -165,11 +165,12 @@ impl GroupLeader {
             return self.outlived(context, request);
         }
         let active = self.get(request);
-        let (owner, mark, is_cancelled) =
-            (active.scope.owner, active.scope.mark, active.is_cancelled);
+        if active.is_cancelled {
+            return self.fail(context, request, cancelled());
+        }
+        let (owner, mark) = (active.scope.owner, active.scope.mark);
         self.freed.extend(self.admissions.release(owner, mark, &keys));
         match then {
-            _ if is_cancelled => self.fail(context, request, cancelled()),
             Some(answer) => self.answer(context, request, Ok(answer), Timestamp::MIN),
             None => self.part_written(context, request),
         }

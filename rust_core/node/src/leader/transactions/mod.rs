@@ -21,14 +21,15 @@ pub mod schema;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, NodeId, Set, Timestamp, mark, mutant, sqlstate};
-use phantom_mvcc::{OWN, Overlay, Own, Owner, Reading, Reads};
+use phantom_mvcc::{Mode, OWN, Overlay, Own, Owner, Reading, Reads};
 use phantom_sql::execute::StoredRow;
 use phantom_types::Share;
 
 use super::active::Active;
-use super::work::{Finish, Fragment, Grant, Held, Level, Staleness};
+use super::work::{Finish, FlowId, Fragment, Grant, Held, Level, Origin, Staleness};
 use super::{Context, GroupLeader, RequestId, Shared};
 use crate::replication::entry::TxnId;
+use intents::key_of_intents;
 use reads::ReadSet;
 pub(super) use recent::Recent;
 
@@ -42,6 +43,9 @@ pub(super) struct Transaction {
     /// The pid of its session.
     pid: u32,
     gateway: NodeId,
+    /// Its statements, and how much it had locked when each began. Of those that have locked nothing only the
+    /// latest is here.
+    marks: Vec<(FlowId, usize)>,
     /// Keeps the versions of its snapshot.
     snapshot: Option<Reading>,
     /// Whether what it has read must still stand when it commits.
@@ -68,6 +72,7 @@ impl Transaction {
             owner,
             pid: scope.pid,
             gateway,
+            marks: Vec::new(),
             snapshot: None,
             is_serializable: level == Level::Serializable,
             reads: ReadSet::default(),
@@ -123,22 +128,48 @@ impl Scope {
 impl GroupLeader {
     /// A request becomes a part of its transaction, which is known from now on if it outlives the request.
     /// A commit takes its transaction's locks with it: they go when it ends.
-    pub(super) fn enter(&mut self, mut scope: Scope, gateway: NodeId, commits: bool) -> Scope {
+    pub(super) fn enter(&mut self, mut scope: Scope, origin: Origin, commits: bool) -> Scope {
         if commits {
             if let Some(transaction) = self.transactions.get_mut(&scope.txn) {
                 transaction.is_ending = true;
                 scope.owner = transaction.owner;
             }
         } else if scope.keeps() {
-            let new = || Transaction::new(&scope, gateway);
+            let new = || Transaction::new(&scope, origin.gateway);
             let transaction = self.transactions.entry(scope.txn).or_insert_with(new);
             if transaction.is_serializable {
                 self.recent.begin();
             }
             scope.owner = transaction.owner;
             scope.mark = self.admissions.mark(transaction.owner);
+            let marks = &mut transaction.marks;
+            marks.truncate(marks.partition_point(|(_, mark)| *mark < scope.mark));
+            marks.push((origin.flow, scope.mark));
         }
         scope
+    }
+
+    /// A transaction has gone back to a savepoint: the locks and intents of its statements from one on go.
+    pub(super) fn undo(&mut self, txn: TxnId, from: FlowId) {
+        let transaction = self.transactions.get_mut(&txn).filter(|it| !it.is_ending);
+        let Some(Transaction { owner, marks, intents, .. }) = transaction else { return };
+        let undone = marks.split_off(marks.partition_point(|(flow, _)| *flow < from));
+        let Some((_, mark)) = undone.first() else { return };
+        self.freed.extend(self.admissions.finish_since(*owner, *mark));
+        let is_held =
+            |at: &Timestamp| self.admissions.holds(*owner, &key_of_intents(*at), Mode::Update);
+        let given_up;
+        (*intents, given_up) = intents.iter().copied().partition(is_held);
+        self.give_up_intents(given_up);
+    }
+
+    /// Whether a request's transaction has not gone on without it, as it does when a statement is cancelled
+    /// while a worker has it. What is locked and waited for then is another's.
+    pub(super) fn is_latest(&self, active: &Active) -> bool {
+        let transaction = self.transactions.get(&active.scope.txn).filter(|_| active.scope.keeps());
+        transaction.is_none_or(|it| {
+            !it.is_ending && it.marks.last().is_some_and(|(flow, _)| *flow == active.origin.flow)
+        })
     }
 
     /// A transaction reads this snapshot from now on; whether its versions are all there.
@@ -296,12 +327,12 @@ impl GroupLeader {
     /// Lets a request's locks go: all of them if its transaction ends with it, else those that it has
     /// taken itself.
     pub(super) fn release(&mut self, request: RequestId) {
-        let scope = &self.get(request).scope;
-        let (owner, mark, keeps) = (scope.owner, scope.mark, scope.keeps());
-        if keeps {
-            self.freed.extend(self.admissions.finish_since(owner, mark));
-        } else {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let Scope { owner, mark, .. } = active.scope;
+        if !active.scope.keeps() {
             self.let_go(owner);
+        } else if self.is_latest(active) {
+            self.freed.extend(self.admissions.finish_since(owner, mark));
         }
     }
 }

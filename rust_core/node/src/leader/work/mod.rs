@@ -371,4 +371,6 @@ pub enum ToLeader {
     End(GroupId, TxnId),
     /// A transaction that goes on gives advisory locks back, or keeps them in a lower mode.
     Leave(GroupId, TxnId, Vec<(Vec<u8>, Option<Mode>)>),
+    /// One that goes on takes back what its flows have done, from this one on.
+    Undo(GroupId, TxnId, FlowId),
 }
