@@ -84,7 +84,7 @@ def victims(cluster: Cluster, draw: random.Random, gateway: NodeProcess) -> list
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(600 + 90 * ROUNDS)
 def test_a_large_transaction_happens_or_does_not_whoever_is_killed(tmp_path: Path) -> None:
     draw = random.Random(SEED)
     with running_cluster(tmp_path) as cluster:
