@@ -23,6 +23,8 @@ What is legal, and no difference:
 - Where a transaction keeps one snapshot, both end what it cannot go on with, and PhantomDB some
   more: a statement that has waited for a row which has changed, and `KEY SHARE` of such a row.
   PostgreSQL refuses new rows whose parent, or a unique value of it, is newer than the snapshot.
+- DO NOTHING locks all unique values of its row in PhantomDB, and asks of a snapshot only that it
+  has the one that is in the way. PostgreSQL stops at the first, and asks for that whole row.
 - Of several rows that break a foreign key, or that have changed, either is named.
 - Who is next of two that wait for the same is open: the second line that would wait is left out.
 - Of two that wait for each other either is ended, and the script with it.
@@ -64,6 +66,8 @@ LOOK = "SAVEPOINT look; SET LOCAL lock_timeout = 1; {}; ROLLBACK TO look; RELEAS
 #: Has a line that failed end what it would have ended without a savepoint of its own.
 FAIL = "ROLLBACK TO again; RELEASE again; SELECT 1 / 0"
 DEADLOCK, SERIALIZATION, BROKEN_RULE = "40P01", "40001", "23503"
+#: Classes of errors that say that a row is wrong.
+OF_ROWS = ("22", "23")
 #: How long two may wait for each other, in seconds.
 DEADLOCK_S = 15.0
 #: How long a statement may take that waits for nobody, in seconds.
@@ -326,7 +330,7 @@ class Interleaving:
             answer = advance(ours)
             if answer and (self.oracle.status[name] == "I" or self.oracle.wants_table(name)):
                 return Ended.OTHER_LOCKS
-            if answer and answer.sqlstate[:2] in {"22", "23"}:
+            if answer and answer.sqlstate[:2] in OF_ROWS:
                 return Ended.OTHER_LOCKS
             self.waiting[name] = Waiting(sql, theirs, ours, answer)
             return None
@@ -358,6 +362,8 @@ class Interleaving:
         if found is None:
             if self.waiting or wanted.errors or sql.startswith(("CREATE", *EXCLUSIVE)):
                 return Ended.OTHER_LOCKS
+            if "ON CONFLICT" in sql and wanted.tags == ["INSERT 0 0"]:
+                return Ended.OTHER_LOCKS
             if self.found.wants_table(name) and self.oracle.makes_index():
                 return Ended.OTHER_LOCKS
             raise Differs(f"{sql}\n  waits for {self.found.blocking(name)} in PhantomDB alone")
@@ -378,9 +384,10 @@ class Interleaving:
             return False
         wanted, found = (answer.sqlstate for answer in answers)
         if wanted == SERIALIZATION and not found:
-            return "FOR KEY SHARE" in answers[0].error.get("W", "")  # Its look at a parent.
+            is_of_parent = "FOR KEY SHARE" in answers[0].error.get("W", "")
+            return is_of_parent or answers[1].tags == ["INSERT 0 0"]
         if found == SERIALIZATION:
-            return has_waited or wanted[:2] == BROKEN_RULE[:2] or "KEY SHARE" in sql
+            return has_waited or wanted[:2] in OF_ROWS or "KEY SHARE" in sql
         return (wanted == BROKEN_RULE and not found) or (wanted, found[:2]) == (SERIALIZATION, "23")
 
     def _compare(self, wanted: Answer, found: Answer, sql: str) -> None:

@@ -417,6 +417,22 @@ SCRIPTS = {
         b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
         a COMMIT
     """,
+    "who deletes parents under a snapshot finds them there": """
+        a CREATE TABLE child (k int REFERENCES pair)
+        a BEGIN ISOLATION LEVEL REPEATABLE READ
+        a SELECT count(*) FROM pair
+        b UPDATE pair SET v = 20 WHERE k = 1
+        a DELETE FROM pair WHERE k = (SELECT v / 10 + 1 FROM pair WHERE k = 1) RETURNING k
+        a COMMIT
+    """,
+    "a row that has come since a snapshot is not there for its writes": """
+        a BEGIN ISOLATION LEVEL REPEATABLE READ
+        a SELECT count(*) FROM pair
+        b INSERT INTO pair VALUES (4, 40)
+        a UPDATE pair SET v = 0 WHERE k IN (3, 4)
+        a DELETE FROM pair WHERE k = 4
+        a COMMIT
+    """,
 }
 
 

@@ -178,12 +178,14 @@ impl GroupLeader {
             self.fail(context, request, stale_schema());
             return;
         }
-        let own = Arc::clone(&self.get(request).scope.intents);
+        let scope = &self.get(request).scope;
+        // Who looks again has waited for all up to now, and finds its rows in its snapshot all the same.
+        let (own, at) = (Arc::clone(&scope.intents), scope.read_ts.unwrap_or(stamp));
         let horizon = &context.shared.horizon;
         let reading = if of_replica {
             Some(horizon.read_applied(self.group, stamp))
         } else {
-            horizon.read(self.group, stamp, &own)
+            horizon.read(self.group, at, &own)
         };
         let Some(reading) = reading else {
             phantom_base::mark!("a_read_is_too_late_for_its_stamp");
@@ -363,7 +365,7 @@ impl GroupLeader {
     }
 }
 
-/// Whether rows are others now than in a snapshot, as far as memory can tell; a commit looks again.
+/// Whether rows of a snapshot are others now, as far as memory can tell; a commit looks again.
 fn is_changed(newest: &View, snapshot: &View, keys: &[Vec<u8>]) -> bool {
     let version = |view: &View, key: &[u8]| match view.get_cached(key) {
         Ok(Cached::Hit(row)) => Some(row.map(|row| row.version())),
@@ -371,7 +373,7 @@ fn is_changed(newest: &View, snapshot: &View, keys: &[Vec<u8>]) -> bool {
     };
     keys.iter().any(|key| {
         let versions = (version(newest, key), version(snapshot, key));
-        matches!(versions, (Some(now), Some(then)) if now != then)
+        matches!(versions, (Some(now), Some(then @ Some(_))) if now != then)
     })
 }
 

@@ -84,7 +84,7 @@ impl GroupLeader {
         false
     }
 
-    /// Runs a statement again under the locks that it has, over what there is now, whatever its snapshot.
+    /// Runs a statement again under the locks that it has: children are looked for in what there is now.
     fn look_again(&mut self, context: &mut Context<'_>, request: RequestId) {
         phantom_base::mark!("a_statement_looks_for_children_again");
         let job = self.steps_job(request);

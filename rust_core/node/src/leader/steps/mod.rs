@@ -233,9 +233,7 @@ impl GroupLeader {
     fn newest_view(&mut self, context: &Context<'_>, request: RequestId) -> Option<View> {
         let group = self.group;
         let active = self.get(request);
-        if active.scope.read_ts.is_none() || active.job.looks_again() {
-            return None;
-        }
+        active.scope.read_ts?;
         // What is open now is waited for when the rows are compared.
         let (sight, _) = context.shared.horizon.newest(group, &active.scope.intents);
         let newest = Reader::newest(Arc::clone(&context.shared.engine), sight);
