@@ -7,6 +7,7 @@ takes a minute. Times are recorded as properties of their tests, and never asser
 """
 
 import gc
+import os
 import socket
 import statistics
 import time
@@ -29,7 +30,7 @@ from psycopg import errors
 from psycopg.types.json import Jsonb
 from psycopg_pool import ConnectionPool
 
-from phantomdb.client.processes import Cluster
+from phantomdb.client.processes import Cluster, NodeProcess
 
 Record = Callable[[str, object], None]
 
@@ -58,6 +59,12 @@ def sessions(gateways: list[Database]) -> Iterator[list[Connection]]:
     """Give a session on each node."""
     with ExitStack() as stack:
         yield [stack.enter_context(closing(gateway.connect())) for gateway in gateways]
+
+
+def silence(node: NodeProcess) -> None:
+    """Pause a node, and wait for its last thread: they stop one by one."""
+    node.pause()
+    os.waitid(os.P_PID, node.pid, os.WSTOPPED | os.WNOWAIT)
 
 
 class TestConnectionManagement:
@@ -300,7 +307,7 @@ class TestErrorHandling:
     def test_connection_timeout_handling(self, tmp_path: Path) -> None:
         with running_cluster(tmp_path, nodes=1) as cluster:
             [node] = cluster.nodes
-            node.pause()
+            silence(node)
             try:
                 with pytest.raises(errors.ConnectionTimeout):
                     psycopg.connect(Database(node.pg.port, "postgres").url, connect_timeout=2)
@@ -341,7 +348,7 @@ class TestErrorHandling:
                 settled(lambda: write(db, "first"))
                 # Without a majority no answer can come before the kill.
                 for node in others:
-                    node.pause()
+                    silence(node)
                 db.pgconn.send_query(b"COMMIT")
                 db.pgconn.flush()
                 gateway.kill()
