@@ -433,6 +433,13 @@ SCRIPTS = {
         a DELETE FROM pair WHERE k = 4
         a COMMIT
     """,
+    "a unique value is a key to who locks its row": """
+        a ALTER TABLE pair ADD UNIQUE (v)
+        a BEGIN
+        a UPDATE pair SET v = greatest(v, 15)
+        b SELECT k FROM pair ORDER BY k FOR KEY SHARE SKIP LOCKED
+        a COMMIT
+    """,
 }
 
 

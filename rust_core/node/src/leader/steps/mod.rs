@@ -11,6 +11,8 @@
 mod checked;
 mod running;
 
+use std::cell::LazyCell;
+
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Set, Term, Timestamp, sqlstate};
 use phantom_mvcc::{Mode, Reader, Reads, View};
@@ -132,13 +134,30 @@ impl StepsJob {
     /// Whole keys of its writes, in their order, then those of what it locks; and how it holds them.
     pub fn latched_keys(&self) -> Vec<(Vec<u8>, Mode)> {
         let writes = self.finished.iter().flat_map(|finished| compared(&finished.writes));
+        let rekeyed = LazyCell::new(|| self.rekeyed());
         let writes = writes.map(|write| {
             let mode = mode_of_write(write.seen != Seen::Nothing, write.row.is_some());
-            (whole_key(write), mode)
+            let keeps_keys =
+                mode < Mode::Update && !rekeyed.contains(&(write.table.oid, &write.key));
+            (whole_key(write), if keeps_keys { mode } else { Mode::Update })
         });
         let locks = self.locks().iter();
         let locks = locks.map(|row| (relation_of(&row.table).key(&row.key), mode_of(row.strength)));
         writes.chain(locks).collect()
+    }
+
+    /// The rows, by table and key, that get a new unique value of which a foreign key could be: that is a key
+    /// too. Their new entries name them.
+    fn rekeyed(&self) -> Set<(u32, &Vec<u8>)> {
+        let mut rows = Set::new();
+        for table in self.tables() {
+            for index in table.indexes.iter().filter(|it| it.keeps_columns()) {
+                let writes = self.finished.iter().flat_map(|finished| &finished.writes);
+                let entries = writes.filter(|write| write.table.oid == index.oid);
+                rows.extend(entries.filter_map(|entry| Some((table.oid, entry.row.as_ref()?))));
+            }
+        }
+        rows
     }
 
     /// Takes back rows that a commit was to release.
