@@ -70,12 +70,15 @@ def check_sums(cluster: Cluster, *, has_history: bool) -> None:
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with running_cluster(tmp_path_factory.mktemp("pgbench"), nodes=3) as cluster:
         scale = ("-I", "dtpg", "-s", "10") if SECONDS else ("-s", "1")
-        subprocess.run(command(cluster.nodes[0], "-i", "-q", *scale), check=True)
+        for node in cluster.nodes if SECONDS else cluster.nodes[:1]:
+            if SECONDS:
+                subprocess.run(command(node, "-i", "-q", "-s", "1"), check=True)
+            subprocess.run(command(node, "-i", "-q", *scale), check=True)
         yield cluster
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(60 + 2 * SECONDS)
+@pytest.mark.timeout(60 + 10 * SECONDS)
 @pytest.mark.parametrize(("place", "script", "protocol"), RUNS)
 def test_no_transaction_fails(cluster: Cluster, place: int, script: str, protocol: str) -> None:
     how = ("-n", "-c", "8", "-T", str(SECONDS or 2), "-b", script, "-M", protocol)

@@ -65,6 +65,7 @@ ASKS_WHAT_IS_FREE = ("NOWAIT", "SKIP LOCKED")
 LOOK = "SAVEPOINT look; SET LOCAL lock_timeout = 1; {}; ROLLBACK TO look; RELEASE look"
 #: Has a line that failed end what it would have ended without a savepoint of its own.
 FAIL = "ROLLBACK TO again; RELEASE again; SELECT 1 / 0"
+ORPHANS = "SELECT * FROM child WHERE k NOT IN (SELECT k FROM parent) AND k IS NOT NULL"
 DEADLOCK, SERIALIZATION, BROKEN_RULE = "40P01", "40001", "23503"
 #: Classes of errors that say that a row is wrong.
 OF_ROWS = ("22", "23")
@@ -369,12 +370,20 @@ class Interleaving:
             raise Differs(f"{sql}\n  waits for {self.found.blocking(name)} in PhantomDB alone")
         if self._may_differ(name, sql, (wanted, found), has_waited=has_waited):
             return Ended.EITHER_IS_RIGHT
+        if has_waited and sql == "COMMIT" and (wanted.sqlstate, found.errors) == (BROKEN_RULE, []):
+            return self._has_all_parents(sql)
         if first := self.oracle.instead.get(name):
             if compare(first, found, sql):
                 self._compare(wanted, found, sql)
             return Ended.EITHER_IS_RIGHT
         self._compare(wanted, found, sql)
         return None
+
+    def _has_all_parents(self, sql: str) -> Ended:
+        """PostgreSQL does not find a parent that was deleted and made anew while it waited."""
+        if orphans := self.found.observer.query(ORPHANS).rows:
+            raise Differs(f"{sql}\n  has left rows without parents: {orphans}")
+        return Ended.EITHER_IS_RIGHT
 
     def _may_differ(
         self, name: str, sql: str, answers: tuple[Answer, Answer], *, has_waited: bool
