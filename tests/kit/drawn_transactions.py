@@ -9,6 +9,7 @@ Values are few, so that sessions meet at rows, keys and unique values. What is l
   deferred foreign keys, for which PostgreSQL refuses to change a table.
 - REPEATABLE READ without a read to begin with: the snapshot of a first statement that waits is of
   before that in PostgreSQL, and of after it in PhantomDB.
+- A first SET CONSTRAINTS behind a savepoint: PostgreSQL does not take that one back.
 - Updates that move unique values of several rows: PostgreSQL fails at the first that is taken in
   the order of its file.
 """
@@ -157,14 +158,15 @@ class Generator:
         lines = [f"BEGIN{level}"]
         if level:
             lines.append("SELECT count(*) FROM loose")
-        has_savepoint = False
+        has_savepoint = has_set = False
         for _ in range(self.random.randint(*STATEMENTS)):
             if self.random.random() < 0.25:
                 # Mostly one that is there.
                 has_one = has_savepoint or self.random.random() < 0.03
                 lines.append(self.random.choice(SAVEPOINTS) if has_one else SAVEPOINTS[0])
                 has_savepoint = True
-            elif self.random.random() < 0.03:
+            elif self.random.random() < 0.03 and (has_set or not has_savepoint):
+                has_set = True
                 lines.append(f"SET CONSTRAINTS ALL {self.random.choice(['DEFERRED', 'IMMEDIATE'])}")
             else:
                 lines.append(self._statement(name))

@@ -14,7 +14,8 @@ What is legal, and no difference:
 
 - Who reads waits in PostgreSQL for a change of the schema, and sees the table as it was in
   PhantomDB: such a line is left out. So is a change that must have a table for itself and waits
-  for readers. Who locks rows waits for CREATE INDEX in PhantomDB alone.
+  for readers. Who locks rows, or may look at parents, waits for any change of their table in
+  PhantomDB; and who names a key waits for one that is inserting it.
 - Rows are locked in the order in which they are found, which is each server's own. While a
   session waits it may hold others there: nobody asks then for what is free (`NOWAIT`, `SKIP
   LOCKED`), and the script ends if PhantomDB has a session wait that PostgreSQL lets go on.
@@ -61,12 +62,14 @@ OF_BLOCKS = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE")
 EXCLUSIVE = ("ALTER", "TRUNCATE", "DROP")
 #: What asks which rows are free.
 ASKS_WHAT_IS_FREE = ("NOWAIT", "SKIP LOCKED")
+#: Statements that lock their keys before they look whether there are rows.
+LOCKS_FIRST = ("WHERE k = ", "WHERE id = ", "ON CONFLICT")
 #: Shows the rows that a statement has left, or fails where a change of the schema is in its way.
 LOOK = "SAVEPOINT look; SET LOCAL lock_timeout = 1; {}; ROLLBACK TO look; RELEASE look"
 #: Has a line that failed end what it would have ended without a savepoint of its own.
 FAIL = "ROLLBACK TO again; RELEASE again; SELECT 1 / 0"
 ORPHANS = "SELECT * FROM child WHERE k NOT IN (SELECT k FROM parent) AND k IS NOT NULL"
-DEADLOCK, SERIALIZATION, BROKEN_RULE = "40P01", "40001", "23503"
+DEADLOCK, SERIALIZATION, BROKEN_RULE, TAKEN = "40P01", "40001", "23503", "55P03"
 #: Classes of errors that say that a row is wrong.
 OF_ROWS = ("22", "23")
 #: How long two may wait for each other, in seconds.
@@ -231,9 +234,10 @@ class Oracle(Sessions):
             self.instead[name] = first
         return second
 
-    def makes_index(self) -> bool:
-        """Whether a session has a table as CREATE INDEX has it."""
-        sql = "SELECT FROM pg_locks WHERE locktype = 'relation' AND mode = 'ShareLock'"
+    def changes_schema(self) -> bool:
+        """Whether a session has a table as those have it who change it."""
+        modes = "mode IN ('ShareLock', 'AccessExclusiveLock')"
+        sql = f"SELECT FROM pg_locks WHERE locktype = 'relation' AND {modes}"
         return self.observer.query(sql).tags != ["SELECT 0"]
 
     def take_back(self, name: str) -> None:
@@ -361,23 +365,29 @@ class Interleaving:
         if DEADLOCK in {wanted.sqlstate, found.sqlstate if found else ""}:
             return Ended.DEADLOCK
         if found is None:
-            if self.waiting or wanted.errors or sql.startswith(("CREATE", *EXCLUSIVE)):
-                return Ended.OTHER_LOCKS
-            if "ON CONFLICT" in sql and wanted.tags == ["INSERT 0 0"]:
-                return Ended.OTHER_LOCKS
-            if self.found.wants_table(name) and self.oracle.makes_index():
+            if self._may_wait(name, sql, wanted):
                 return Ended.OTHER_LOCKS
             raise Differs(f"{sql}\n  waits for {self.found.blocking(name)} in PhantomDB alone")
         if self._may_differ(name, sql, (wanted, found), has_waited=has_waited):
             return Ended.EITHER_IS_RIGHT
         if has_waited and sql == "COMMIT" and (wanted.sqlstate, found.errors) == (BROKEN_RULE, []):
             return self._has_all_parents(sql)
+        if found.sqlstate == TAKEN and wanted.tags == ["SELECT 0"] and "WHERE k = " in sql:
+            return Ended.OTHER_LOCKS
         if first := self.oracle.instead.get(name):
             if compare(first, found, sql):
                 self._compare(wanted, found, sql)
             return Ended.EITHER_IS_RIGHT
         self._compare(wanted, found, sql)
         return None
+
+    def _may_wait(self, name: str, sql: str, wanted: Answer) -> bool:
+        """Whether PhantomDB may have a line wait that PostgreSQL has answered."""
+        if self.waiting or wanted.errors or sql.startswith(("CREATE", *EXCLUSIVE)):
+            return True
+        if wanted.tags[0].endswith(" 0") and any(words in sql for words in LOCKS_FIRST):
+            return True
+        return self.found.wants_table(name) and self.oracle.changes_schema()
 
     def _has_all_parents(self, sql: str) -> Ended:
         """PostgreSQL does not find a parent that was deleted and made anew while it waited."""
@@ -396,7 +406,8 @@ class Interleaving:
             is_of_parent = "FOR KEY SHARE" in answers[0].error.get("W", "")
             return is_of_parent or answers[1].tags == ["INSERT 0 0"]
         if found == SERIALIZATION:
-            return has_waited or wanted[:2] in OF_ROWS or "KEY SHARE" in sql
+            did_nothing = answers[0].tags == ["INSERT 0 0"]
+            return has_waited or did_nothing or wanted[:2] in OF_ROWS or "KEY SHARE" in sql
         return (wanted == BROKEN_RULE and not found) or (wanted, found[:2]) == (SERIALIZATION, "23")
 
     def _compare(self, wanted: Answer, found: Answer, sql: str) -> None:

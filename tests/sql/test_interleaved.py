@@ -440,6 +440,22 @@ SCRIPTS = {
         b SELECT k FROM pair ORDER BY k FOR KEY SHARE SKIP LOCKED
         a COMMIT
     """,
+    "a child that is newer than a snapshot does not go with its parent": """
+        a CREATE TABLE child (k int REFERENCES pair ON DELETE CASCADE, u int UNIQUE)
+        a BEGIN ISOLATION LEVEL REPEATABLE READ
+        a SELECT count(*) FROM pair
+        b INSERT INTO child VALUES (1, 1)
+        a DELETE FROM pair WHERE k = 1
+        a COMMIT
+    """,
+    "who has waited for TRUNCATE locks no row": """
+        a BEGIN
+        a TRUNCATE pair
+        b> SELECT k FROM pair FOR UPDATE
+        a SELECT count(*) FROM pair
+        a COMMIT
+        b<
+    """,
 }
 
 

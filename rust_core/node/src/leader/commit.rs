@@ -162,7 +162,9 @@ impl GroupLeader {
         let active = self.get(request);
         let (keeps, has_intents) = (active.scope.keeps(), !active.intents.is_empty());
         if !keeps && writes.is_empty() && !has_intents {
-            self.prove(context, request, true, Ok(answer));
+            // It has locked rows, and may have waited for who has emptied their table.
+            let checked = self.check_schema(context.shared, request, tables);
+            self.prove(context, request, true, checked.map(|()| answer));
             return;
         }
         if !keeps {

@@ -42,11 +42,12 @@ pub(super) use sort::Sort;
 pub(super) use window::{Over, OverCall, RowFrame, WindowParts, WindowRows};
 
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Result};
+use phantom_base::{Map, Result, Timestamp};
 use phantom_types::{Batch, EvalContext};
 
 use super::memory::Memory;
-use super::{RowWrite, Storage};
+use super::{RowWrite, Storage, concurrent_update};
+use crate::catalog::Table;
 
 /// What a step came to.
 pub(super) enum Progress {
@@ -74,6 +75,18 @@ impl<'a> StepContext<'a> {
     /// What there is now, which the snapshot may not show yet.
     pub fn newest(&self) -> &'a dyn Storage {
         self.storage.newest().unwrap_or(self.storage)
+    }
+
+    /// Whether the snapshot, if there is one, has a row in the version that was found in what there is now.
+    ///
+    /// # Errors
+    /// `40001` if not.
+    pub fn check_seen(&self, table: &Table, key: &[u8], version: Timestamp) -> Result<()> {
+        let has_snapshot = self.storage.newest().is_some();
+        if has_snapshot && self.storage.get(table, key)?.is_none_or(|row| row.version != version) {
+            return Err(concurrent_update());
+        }
+        Ok(())
     }
 
     /// Takes up to `wanted` rows from what this step may examine.

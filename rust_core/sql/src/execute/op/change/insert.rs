@@ -18,8 +18,8 @@ use crate::execute::op::derived::values;
 use crate::execute::op::{Operator, Progress, StepContext, Writer};
 use crate::execute::program::{Program, narrow};
 use crate::execute::{
-    RowWrite, Seen, StoredRow, changed_twice, check_row, check_same_key, concurrent_update,
-    duplicate_key, key_of, layout_of,
+    RowWrite, Seen, StoredRow, changed_twice, check_row, check_same_key, duplicate_key, key_of,
+    layout_of,
 };
 
 /// Where the rows come from.
@@ -211,12 +211,7 @@ impl InsertRows {
     fn seen_row(&self, key: &[u8], cx: &StepContext<'_>) -> Result<StoredRow> {
         let stored = cx.newest().get(&self.parts.table, key)?;
         let stored = stored.ok_or_else(|| names_no_row(&self.parts.table))?;
-        if cx.storage.newest().is_some() {
-            let seen = cx.storage.get(&self.parts.table, key)?;
-            if seen.is_none_or(|seen| seen.version != stored.version) {
-                return Err(concurrent_update());
-            }
-        }
+        cx.check_seen(&self.parts.table, key, stored.version)?;
         Ok(stored)
     }
 

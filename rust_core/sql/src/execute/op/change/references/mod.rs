@@ -397,6 +397,9 @@ impl References {
         cx: &StepContext<'_>,
     ) -> Result<()> {
         let table = self.table(oid)?;
+        if let Seen::Version(version) = seen {
+            cx.check_seen(&table, &key, version)?;
+        }
         if let Some(new) = &new {
             let checks = self.dependents.get(&oid).map_or(&[][..], |of| &of.checks);
             check_row(&table, checks, new, cx.eval)?;
