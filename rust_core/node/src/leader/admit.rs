@@ -347,15 +347,20 @@ impl GroupLeader {
         }
     }
 
-    /// Takes what a worker has come to, unless nobody waits for it any more.
+    /// Takes what a worker has come to, unless nobody waits for it any more, or it has looked under the
+    /// latches of a leadership that has gone.
     pub(super) fn worked(&mut self, context: &mut Context<'_>, request: RequestId, worked: Worked) {
         if self.get(request).is_cancelled {
             self.fail(context, request, cancelled());
             return;
         }
+        let latched_in = self.get(request).latched_in;
+        let has_outlived = latched_in.is_some() && latched_in != self.term;
         match worked {
+            Worked::Fetched(_) | Worked::Taken(_) | Worked::Evaluated(_) if has_outlived => {
+                self.outlived(context, request);
+            }
             Worked::Fetched(found) => self.fetched(context, request, found),
-            Worked::Taken(_) if !self.leads() => self.outlived(context, request),
             Worked::Taken(at) => self.wait_for_intents(context, request, at),
             Worked::Keys(keys) => self.keys_found(context, request, keys),
             Worked::Evaluated(evaluated) => self.point_evaluated(context, request, evaluated),

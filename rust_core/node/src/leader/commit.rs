@@ -249,6 +249,7 @@ impl GroupLeader {
         answer: Option<Answer>,
     ) {
         phantom_base::mark!("a_write_waits_for_a_stamp");
+        assert!(self.is_in_its_term(request), "latches are good for one leadership");
         let active = self.get(request);
         active.stage = Stage::Latches;
         if let (Job::Steps(job), Some(answer)) = (&mut active.job, answer) {
