@@ -18,6 +18,7 @@ use phantom_types::{Datum, Dictionary, Draws, EvalContext, Meter, NO_TYPMOD, for
 use super::active::{Answer, Job, Stage, Task};
 use super::rows::rows_for;
 use super::sequences::Calls;
+use super::shared::stale_schema;
 use super::steps::StepsJob;
 use super::storage::{relation_of, whole_key};
 use super::transactions::locks::{mode_of, mode_of_write};
@@ -416,16 +417,18 @@ impl GroupLeader {
             let bytes = if takes_locks { evaluated.answer.size_bytes() } else { 0 };
             active.held.resize(made + bytes).map(|()| evaluated)
         });
-        match evaluated {
-            Err(error) => self.prove(context, request, takes_locks, Err(error)),
-            Ok(Evaluated { answer, writes }) if writes.is_empty() && !answer.locks_rows => {
-                self.prove(context, request, takes_locks, Ok(answer));
-            }
-            Ok(Evaluated { answer, writes }) => {
+        let result = match evaluated {
+            Ok(Evaluated { answer, writes }) if !writes.is_empty() || answer.locks_rows => {
                 self.leave_unneeded(request, &writes);
-                self.write(context, request, &planned.tables, &writes, answer);
+                return self.write(context, request, &planned.tables, &writes, answer);
             }
-        }
+            // It may have waited for a change of its table: then these are not its rows, nor its rules.
+            _ if takes_locks && !self.has_its_schema(context.shared, request) => {
+                Err(stale_schema())
+            }
+            evaluated => evaluated.map(|evaluated| evaluated.answer),
+        };
+        self.prove(context, request, takes_locks, result);
     }
 
     /// Answers a read at once; of what took locks and wrote nothing, first proves that this node led
