@@ -32,6 +32,7 @@ impl GroupLeader {
         });
         if !is_same {
             phantom_base::mark!("a_scanned_row_changed");
+            self.leave_absent(request, found);
             self.repeat(context, request);
             return;
         }
@@ -116,6 +117,18 @@ impl GroupLeader {
             job.tables_since = Some(Tables::Wanted(term));
             self.latch(context, request);
         }
+    }
+
+    /// Lets go of the keys that a statement has locked and found no row under. Its next run may not want them,
+    /// and its transaction would keep others from inserting them.
+    fn leave_absent(&mut self, request: RequestId, found: &[Option<StoredRow>]) {
+        let locked = self.steps_job(request).latched_keys().into_iter().zip(found);
+        let mut absent: Vec<Vec<u8>> =
+            locked.filter(|(_, row)| row.is_none()).map(|((key, _), _)| key).collect();
+        absent.sort_unstable();
+        let scope = &self.get(request).scope;
+        let (owner, mark) = (scope.owner, scope.mark);
+        self.freed.extend(self.admissions.release(owner, mark, &absent));
     }
 
     /// How a statement that scans and writes goes on when a row is no longer what it saw.
