@@ -90,6 +90,8 @@ SCHEMA = {
     "ALTER TABLE own_{s} ADD COLUMN w int DEFAULT 5": 2,
     "DROP TABLE own_{s}": 1,
     "ALTER TABLE parent ADD COLUMN x{s} int DEFAULT {v}": 2,
+    "ALTER TABLE parent DROP CONSTRAINT parent_v_check": 1,
+    "ALTER TABLE child ALTER v TYPE bigint": 1,
     "ALTER TABLE loose ADD COLUMN x{s} text": 2,
     "ALTER TABLE loose DROP COLUMN x{s}": 2,
     "CREATE INDEX parent_v_{s} ON parent (v)": 2,

@@ -24,6 +24,8 @@ What is legal, and no difference:
 - Where a transaction keeps one snapshot, both end what it cannot go on with, and PhantomDB some
   more: a statement that has waited for a row which has changed, and `KEY SHARE` of such a row.
   PostgreSQL refuses new rows whose parent, or a unique value of it, is newer than the snapshot.
+- Who uses a key anew that another has freed since its snapshot sees two rows with that key in
+  PostgreSQL, and its own in PhantomDB. Its answers may differ once PostgreSQL shows it both.
 - DO NOTHING locks all unique values of its row in PhantomDB, and asks of a snapshot only that it
   has the one that is in the way. PostgreSQL stops at the first, and asks for that whole row.
 - Of several rows that break a foreign key, or that have changed, either is named.
@@ -69,6 +71,9 @@ LOOK = "SAVEPOINT look; SET LOCAL lock_timeout = 1; {}; ROLLBACK TO look; RELEAS
 #: Has a line that failed end what it would have ended without a savepoint of its own.
 FAIL = "ROLLBACK TO again; RELEASE again; SELECT 1 / 0"
 ORPHANS = "SELECT * FROM child WHERE k NOT IN (SELECT k FROM parent) AND k IS NOT NULL"
+TWINS = """SELECT FROM parent GROUP BY k HAVING count(k) > 1
+    UNION ALL SELECT FROM parent GROUP BY u HAVING count(u) > 1
+    UNION ALL SELECT FROM child GROUP BY id HAVING count(id) > 1"""
 DEADLOCK, SERIALIZATION, BROKEN_RULE, TAKEN = "40P01", "40001", "23503", "55P03"
 #: Classes of errors that say that a row is wrong.
 OF_ROWS = ("22", "23")
@@ -157,14 +162,14 @@ class Sessions:
         else:
             form = BINARY if self.protocol == "binary" else TEXT
             session.send(parse(sql), bind(results=(form,)), describe("P"), execute(), SYNC)
-        while not self._has_answered(name):
+        while not self.has_answered(name):
             yield
         answer = session.answer()
         if answer.errors:
             answer.rows = []  # Some may have been sent before it.
         return answer
 
-    def _has_answered(self, name: str) -> bool:
+    def has_answered(self, name: str) -> bool:
         """Wait until a session is answered or waits itself; whether it is answered."""
         session = self.by_name[name]
         end = time.monotonic() + SILENT_S
@@ -187,6 +192,9 @@ class Oracle(Sessions):
         self._look = LOOK.format("; ".join(f"SELECT * FROM {table}" for table in script.tables))
         #: The first answers of those whose second is another.
         self.instead: dict[str, Answer] = {}
+        # Who waits does not see that its client has gone, and would deadlock with DROP TABLE.
+        cancels = ", ".join(f"pg_cancel_backend({pid})" for pid in self.pids.values())
+        stack.callback(self.observer.query, f"SELECT {cancels}")
 
     def run(self, name: str, sql: str) -> Running:
         """Run a line, with a savepoint before it, and in a block if it is in none."""
@@ -234,6 +242,10 @@ class Oracle(Sessions):
             self.instead[name] = first
         return second
 
+    def sees_twins(self, name: str) -> bool:
+        """Whether a session that is in a block sees two rows with one key."""
+        return self.status[name] == "T" and "SELECT 0" not in self.by_name[name].query(TWINS).tags
+
     def changes_schema(self) -> bool:
         """Whether a session has a table as those have it who change it."""
         modes = "mode IN ('ShareLock', 'AccessExclusiveLock')"
@@ -276,6 +288,8 @@ class Interleaving:
         self.waiting: dict[str, Waiting] = {}
         #: Sessions that keep one snapshot.
         self.steady: set[str] = set()
+        #: Those of them to which PostgreSQL has shown two rows with one key.
+        self.with_twins: set[str] = set()
         #: What was done, in the way of `test_interleaved.py`.
         self.told: list[str] = []
 
@@ -307,6 +321,7 @@ class Interleaving:
             return None  # A few that are refused are enough.
         if sql.startswith("BEGIN"):
             self.steady.discard(name)
+            self.with_twins.discard(name)
             self.steady |= {name} if "REPEATABLE" in sql else set()
         theirs = self.oracle.run(name, sql)
         wanted = advance(theirs)
@@ -379,6 +394,9 @@ class Interleaving:
                 self._compare(wanted, found, sql)
             return Ended.EITHER_IS_RIGHT
         self._compare(wanted, found, sql)
+        makes_keys = name in self.steady and sql.startswith(("INSERT", "UPDATE"))
+        if makes_keys and self.oracle.sees_twins(name):
+            self.with_twins.add(name)
         return None
 
     def _may_wait(self, name: str, sql: str, wanted: Answer) -> bool:
@@ -401,6 +419,8 @@ class Interleaving:
         """Whether answers are of those that may differ where a transaction keeps one snapshot."""
         if name not in self.steady:
             return False
+        if name in self.with_twins and not answers[1].sqlstate.startswith("XX"):
+            return bool(compare(*answers, sql))
         wanted, found = (answer.sqlstate for answer in answers)
         if wanted == SERIALIZATION and not found:
             is_of_parent = "FOR KEY SHARE" in answers[0].error.get("W", "")

@@ -1,14 +1,15 @@
 """What transactions of two sessions see of each other: the same on PostgreSQL 15 and PhantomDB.
 
 A line of a script is a session, `a` or `b`, and its statement. One that may have to wait for the
-other session is sent with `>` behind the session; `<` reads its answer. Nothing depends on whether
-it was sent in time to wait.
+other session is sent with `>` behind the session; the script goes on once it waits or is answered,
+and `<` reads its answer.
 """
 
 from contextlib import ExitStack
 
 import pytest
-from kit.frontend import Answer, Frontend, query
+from kit import interleaving
+from kit.frontend import Answer, query
 from kit.sqlfile import compare
 
 from phantomdb.client.processes import NodeProcess
@@ -448,11 +449,44 @@ SCRIPTS = {
         a DELETE FROM pair WHERE k = 1
         a COMMIT
     """,
+    "who has waited for a row that is gone leaves its key to others": """
+        a BEGIN
+        a DELETE FROM pair WHERE k = 1
+        b BEGIN
+        b> UPDATE pair SET v = 0 WHERE v = 10
+        a COMMIT
+        b<
+        a SET lock_timeout = 1
+        a INSERT INTO pair VALUES (1, 11)
+        a RESET lock_timeout
+        b COMMIT
+    """,
     "who has waited for TRUNCATE locks no row": """
         a BEGIN
         a TRUNCATE pair
         b> SELECT k FROM pair FOR UPDATE
-        a SELECT count(*) FROM pair
+        a COMMIT
+        b<
+    """,
+    "who has waited for TRUNCATE finds its key free": """
+        a BEGIN
+        a TRUNCATE pair
+        b> INSERT INTO pair VALUES (1, 11)
+        a COMMIT
+        b<
+    """,
+    "who has waited for TRUNCATE finds the rows that came after it": """
+        a BEGIN
+        a TRUNCATE pair
+        a INSERT INTO pair VALUES (4, 40)
+        b> UPDATE pair SET v = 41 WHERE k = 4
+        a COMMIT
+        b<
+    """,
+    "who has waited for ALTER TABLE breaks no rule that has gone": """
+        a BEGIN
+        a ALTER TABLE pair ALTER v DROP NOT NULL
+        b> UPDATE pair SET v = NULL WHERE k = 1
         a COMMIT
         b<
     """,
@@ -463,7 +497,8 @@ class Sessions:
     """Two sessions of a server."""
 
     def __init__(self, port: int, stack: ExitStack) -> None:
-        self._by_name = {name: stack.enter_context(Frontend.connect(port)) for name in ("a", "b")}
+        self._watched = interleaving.Sessions(port, "simple", stack)
+        self._by_name = self._watched.by_name
         for sql in SETUP:
             self._by_name["a"].query(sql)
         stack.callback(self._by_name["a"].query, "DROP TABLE IF EXISTS child, pair")
@@ -474,6 +509,7 @@ class Sessions:
         session = self._by_name[how[0]]
         if how.endswith(">"):
             session.send(query(sql))
+            self._watched.has_answered(how[0])
             return Answer()
         return session.answer() if how.endswith("<") else session.query(sql)
 
@@ -521,3 +557,16 @@ def test_of_two_that_wait_for_each_other_one_is_ended(port: int) -> None:
         assert sorted(sessions.run(f"{session}<").sqlstate for session in "ab") == ["", "40P01"]
         for session in "ab":
             sessions.run(f"{session} ROLLBACK")
+
+
+def test_a_key_that_is_used_anew_hides_the_row_of_the_snapshot(port: int) -> None:
+    """PostgreSQL shows both rows, and has 40001 for who changes them."""
+    with ExitStack() as stack:
+        sessions = Sessions(port, stack)
+        sessions.run("a BEGIN ISOLATION LEVEL REPEATABLE READ")
+        sessions.run("a SELECT count(*) FROM pair")
+        sessions.run("b DELETE FROM pair WHERE k = 1")
+        sessions.run("a INSERT INTO pair VALUES (1, 50)")
+        assert sessions.run("a UPDATE pair SET v = v + 1 WHERE k = 1").tags == ["UPDATE 1"]
+        assert sessions.run("a COMMIT").tags == ["COMMIT"]
+        assert sessions.run("b SELECT v FROM pair WHERE k = 1").values() == [("51",)]
