@@ -13,8 +13,10 @@
 //!          -> fate u8 (0 pending, 1 aborted, 2 committed) | commit timestamp u64, little endian
 //! ```
 
+use std::cell::OnceCell;
+
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Map, Timestamp, mutant};
+use phantom_base::{GroupId, Map, Set, Timestamp, mutant};
 use phantom_lsm::{Batch, Keyspace, OpKind, Ops};
 
 use crate::key::DATA;
@@ -87,12 +89,16 @@ pub fn seen_from(ops: &[u8]) -> Option<Timestamp> {
     })
 }
 
-/// The records of one group.
+/// The records of one group. A load leaves thousands of committed ones, and each statement asks: none that
+/// looks at the present passes over those.
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     fates: Map<Timestamp, Fate>,
-    /// Those that no read sees but perhaps their transaction's: pending and aborted ones, sorted.
-    unseen: Arc<[u64]>,
+    pending: Set<Timestamp>,
+    aborted: Set<Timestamp>,
+    /// Both, sorted: what no read sees but perhaps their transaction's. Made when it is asked for, since a
+    /// commit decides many at once.
+    unseen: OnceCell<Arc<[u64]>>,
     /// The newest commit of those that are known.
     newest: Timestamp,
     /// Committed ones that every read sees: their records may go.
@@ -108,21 +114,20 @@ impl Records {
         }
         assert!(before.is_none_or(|it| it == Fate::Pending), "{at:?}: {fate:?} after {before:?}");
         self.fates.insert(at, fate);
-        if let Fate::Committed(commit) = fate {
-            self.newest = self.newest.max(commit);
+        self.pending.remove(&at);
+        match fate {
+            Fate::Pending => _ = self.pending.insert(at),
+            Fate::Aborted => _ = self.aborted.insert(at),
+            Fate::Committed(commit) => self.newest = self.newest.max(commit),
         }
-        self.look();
-    }
-
-    fn look(&mut self) {
-        let is_unseen = |(_, fate): &(&Timestamp, &Fate)| !matches!(fate, Fate::Committed(_));
-        self.unseen = self.fates.iter().filter(is_unseen).map(|(at, _)| at.0).collect();
+        self.unseen.take();
     }
 
     /// The timestamps that a read does not see.
     pub fn hidden(&self, read: Timestamp) -> Arc<[u64]> {
         if self.newest <= read || mutant!("intents_seen_before_their_commit") {
-            return Arc::clone(&self.unseen);
+            let unseen = || self.pending.union(&self.aborted).map(|at| at.0).collect();
+            return Arc::clone(self.unseen.get_or_init(unseen));
         }
         let is_hidden = |fate: &Fate| match fate {
             Fate::Committed(commit) => *commit > read,
@@ -133,14 +138,12 @@ impl Records {
 
     /// Those whose fate is open.
     pub fn pending(&self) -> Vec<Timestamp> {
-        let pending = self.fates.iter().filter(|(_, fate)| **fate == Fate::Pending);
-        pending.map(|(at, _)| *at).collect()
+        self.pending.iter().copied().collect()
     }
 
     /// Those that nobody will ever see, sorted.
     pub fn aborted(&self) -> Arc<[u64]> {
-        let aborted = self.fates.iter().filter(|(_, fate)| **fate == Fate::Aborted);
-        aborted.map(|(at, _)| at.0).collect()
+        self.aborted.iter().map(|at| at.0).collect()
     }
 
     /// How far up versions may be collected, `wanted` or less: of what some read does not see the
@@ -203,6 +206,16 @@ mod tests {
         assert_eq!(*records.hidden(Timestamp(20)), [12, 30]);
         assert_eq!(records.pending(), [Timestamp(30)]);
         assert_eq!(*records.aborted(), [12]);
+    }
+
+    #[test]
+    fn each_read_is_told_what_was_decided_since_the_last() {
+        let mut records = records(&[(5, Fate::Pending), (9, Fate::Pending)]);
+        assert_eq!(*records.hidden(Timestamp::MAX), [5, 9]);
+        records.set(Timestamp(5), Fate::Committed(Timestamp(20)));
+        records.set(Timestamp(9), Fate::Aborted);
+        records.set(Timestamp(9), Fate::Pending);
+        assert_eq!((&*records.hidden(Timestamp::MAX), records.pending()), (&[9][..], vec![]));
     }
 
     #[test]
