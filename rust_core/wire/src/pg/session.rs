@@ -12,7 +12,7 @@ use super::activity::{Activity, Deferred, Phase};
 use super::codec::{self, Frontend};
 use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
-use super::portals::{Portal, Statement};
+use super::portals::{ByName, Portal, Statement};
 use super::startup::{Admission, Entering};
 use super::steps::{Clearing, Steps};
 use super::transaction::Transaction;
@@ -65,10 +65,10 @@ pub struct PgSession {
     /// An Execute of a write that waits for its Sync, and what came after it.
     pub(super) deferred: Option<Deferred>,
     pub(super) replay: VecDeque<Frontend>,
-    pub(super) statements: Map<String, Statement>,
+    pub(super) statements: ByName<Statement>,
     /// The newest version of the catalog, as the driver has it.
     pub(super) catalog_version: u64,
-    pub(super) portals: Map<String, Box<Portal>>,
+    pub(super) portals: ByName<Box<Portal>>,
     /// The last value that it has drawn of each sequence, and the one that it has drawn from last.
     pub(super) drawn: (Map<u32, i64>, Option<u32>),
     /// While the client sends data of a COPY.
@@ -108,9 +108,9 @@ impl PgSession {
             skipping: false,
             deferred: None,
             replay: VecDeque::new(),
-            statements: Map::new(),
+            statements: ByName::new(),
             catalog_version: 0,
-            portals: Map::new(),
+            portals: ByName::new(),
             drawn: (Map::new(), None),
             incoming: None,
             cancelled: None,

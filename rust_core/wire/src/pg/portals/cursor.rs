@@ -47,7 +47,7 @@ impl PgSession {
     pub(in crate::pg) fn portal_before(&self, statement: &Prepared) -> Option<String> {
         let mut portals = self.portals.iter();
         let running = portals.find(|(_, portal)| portal.is_running());
-        running.filter(|_| self.needs_driver(statement)).map(|(name, _)| name.clone())
+        running.filter(|_| self.needs_driver(statement)).map(|(name, _)| name.to_owned())
     }
 
     /// Fetches the rest of a portal and keeps it here; then goes on with what it was in the way of.

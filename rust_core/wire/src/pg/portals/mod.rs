@@ -9,10 +9,12 @@
 //! fetch    rows on their way to the client
 //! cursor   DECLARE, FETCH, MOVE, CLOSE, and making way for other statements
 //! prepared PREPARE, EXECUTE
+//! named    where both are kept
 //! ```
 
 mod cursor;
 mod fetch;
+mod named;
 mod prepared;
 
 use std::collections::VecDeque;
@@ -26,6 +28,7 @@ use super::message::Request;
 use super::session::PgSession;
 pub(super) use cursor::Waiting;
 pub(super) use fetch::{Fetch, For};
+pub(super) use named::ByName;
 
 /// What Parse makes.
 #[derive(Clone, Debug)]
@@ -169,7 +172,7 @@ impl PgSession {
         if self.portals.values().any(|portal| portal.is_running() && !is_kept(portal)) {
             self.tell(Request::Stop);
         }
-        self.portals.retain(|_, portal| is_kept(portal));
+        self.portals.retain(|portal| is_kept(portal));
     }
 
     /// The transaction has committed, or there was none.
