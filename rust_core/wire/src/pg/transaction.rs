@@ -256,7 +256,9 @@ impl PgSession {
                     self.warn(sqlstate::ACTIVE_SQL_TRANSACTION, message);
                 }
                 self.transaction.block = Block::Open;
-                self.set_modes(false, modes)?;
+                if !modes.is_empty() {
+                    self.set_modes(false, modes)?;
+                }
                 Ok((if *is_start { "START TRANSACTION" } else { "BEGIN" }, false))
             }
             Verb::Commit { chain } | Verb::Rollback { chain } => {
