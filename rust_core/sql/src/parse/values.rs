@@ -17,11 +17,15 @@ const TEXT_BYTES_MIN: usize = 2 << 10;
 /// A list of at least so many rows is.
 const ROWS_MIN: usize = 16;
 
+/// The constants of a row. A `Node` has room for the largest of all statements, and is slow to move: each is
+/// made once, where it stays.
+type Row = Vec<AConst>;
+
 /// A text without its rows but the first, and those rows.
 #[derive(Debug)]
 pub struct Shortened {
     pub text: String,
-    rows: Vec<Node>,
+    rows: Vec<Row>,
     /// Where the statement ends in the whole text, in bytes, if nothing comes behind the rows but a
     /// semicolon.
     end: Option<usize>,
@@ -36,7 +40,7 @@ pub fn is_alone(text: &str) -> bool {
 
 /// The rows behind the first.
 struct Found {
-    rows: Vec<Node>,
+    rows: Vec<Row>,
     /// Where they begin and end, in bytes.
     range: Range<usize>,
     /// See `Shortened`.
@@ -102,7 +106,11 @@ pub fn restore(tree: &mut protobuf::ParseResult, rows: Shortened) -> bool {
     if select.values_lists.len() != 1 {
         return false;
     }
-    select.values_lists.extend(rows.rows);
+    select.values_lists.extend(rows.rows.into_iter().map(|row| {
+        let item = |constant| Node { node: Some(node::Node::AConst(constant)) };
+        let items = row.into_iter().map(item).collect();
+        Node { node: Some(node::Node::List(protobuf::List { items })) }
+    }));
     if let Some(end) = rows.end {
         // The grammar says 0 where a statement goes to the end of the text.
         let is_cut = end < rows.length;
@@ -175,14 +183,14 @@ impl Scan<'_> {
     }
 
     /// A row of constants in its brackets.
-    fn row(&mut self) -> Option<Node> {
+    fn row(&mut self) -> Option<Row> {
         self.takes(b'(').then_some(())?;
         let mut items = Vec::new();
         loop {
             self.blanks();
             let constant = self.constant()?;
             if self.builds {
-                items.push(Node { node: Some(node::Node::AConst(constant)) });
+                items.push(constant);
             }
             self.blanks();
             if self.takes(b')') {
@@ -190,7 +198,7 @@ impl Scan<'_> {
             }
             self.takes(b',').then_some(())?;
         }
-        Some(Node { node: Some(node::Node::List(protobuf::List { items })) })
+        Some(items)
     }
 
     /// A constant as the grammar has it.
