@@ -51,7 +51,8 @@ pub(crate) fn order(mut a: &[u8], mut b: &[u8]) -> Ordering {
         }
         (a, b) = (after_x, after_y);
     }
-    a.cmp(b)
+    let differs = a.iter().zip(b).find(|(x, y)| x != y);
+    differs.map_or_else(|| a.len().cmp(&b.len()), |(x, y)| x.cmp(y))
 }
 
 /// Whether two keys are one. Neighbours mostly differ in their last bytes, which are compared here.
@@ -109,6 +110,15 @@ impl Target {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_of_all_lengths_are_ordered_bytewise() {
+        let ending = |len| [0, 7, 255].map(|last| [vec![7; len], vec![last]].concat());
+        let keys: Vec<Vec<u8>> = (0..20).flat_map(ending).chain([Vec::new()]).collect();
+        for a in &keys {
+            assert!(keys.iter().all(|b| order(a, b) == a.cmp(b)), "{a:?}");
+        }
+    }
 
     #[test]
     fn newer_writes_and_newer_versions_come_first() {

@@ -145,7 +145,8 @@ pub struct RowIter {
 
 impl RowIter {
     /// The next row.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "called, it hands each row over through memory")]
     #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, phantom_base::Error> {
         let Some(version) = self.iter.next().map_err(|error| answer(&error))? else {

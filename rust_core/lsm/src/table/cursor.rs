@@ -54,7 +54,8 @@ impl TableCursor {
     }
 
     /// The present entry: key, tag, value.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "called, it finds the value for who wants the key")]
     pub fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
         let (_, block) = self.block.as_ref().filter(|_| self.valid)?;
         Some((&self.place.key, self.place.tag, block.bytes(self.place.value.clone())))

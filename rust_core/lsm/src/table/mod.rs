@@ -169,7 +169,7 @@ impl Table {
     /// Whether any key of `[smallest, largest]` (logical) may be here.
     pub fn overlaps(&self, smallest: &[u8], largest: &[u8]) -> bool {
         let (first, last) = self.logical_bounds();
-        first <= largest && smallest <= last
+        key::order(first, largest).is_le() && key::order(smallest, last).is_le()
     }
 
     fn corrupt(&self, at: BlockAt, what: &'static str) -> Error {

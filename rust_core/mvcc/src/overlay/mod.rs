@@ -349,6 +349,10 @@ impl ViewIter {
     #[inline]
     #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, Error> {
+        if self.merged.is_none() { self.stored.next() } else { self.next_of_both() }
+    }
+
+    fn next_of_both(&mut self) -> Result<Option<Entry<'_>>, Error> {
         let is_own = loop {
             let Some(merged) = &mut self.merged else { return self.stored.next() };
             let own = merged.next_own();

@@ -5,7 +5,7 @@
 //! (`codec::key`), so equal values are one key whatever their width, scale or sign of zero, and
 //! NULL is a value. The hash has a fixed seed: numbers follow from the order of insertion alone.
 
-use phantom_types::{Column, codec};
+use phantom_types::{Column, Values, codec};
 use xxhash_rust::xxh3::xxh3_64;
 
 const SLOTS_MIN: usize = 16;
@@ -70,7 +70,7 @@ impl KeyTable {
                 return Err(slot);
             };
             let at = number as usize;
-            if self.hashes.get(at) == Some(&hash) && self.key(at) == key {
+            if self.hashes.get(at) == Some(&hash) && is_same(self.key(at), key) {
                 return Ok(number);
             }
             slot = (slot + 1) & mask;
@@ -98,6 +98,11 @@ impl KeyTable {
     }
 }
 
+/// Whether two keys are one. A call for a short one would wait until its bytes, just written, are in the cache.
+fn is_same(a: &[u8], b: &[u8]) -> bool {
+    if a.len() <= size_of::<u64>() { a.iter().eq(b) } else { a == b }
+}
+
 /// Writes the key of a row over `columns` into `out`; whether one of its values is NULL.
 pub(super) fn row_key<'a>(
     columns: impl IntoIterator<Item = &'a Column>,
@@ -114,9 +119,50 @@ pub(super) fn row_key<'a>(
     has_null
 }
 
+/// For each of so many rows, whether it surely has the key of the row before; no key is written for that.
+pub(super) fn repeats(columns: &[Column], rows: usize) -> Vec<bool> {
+    fn narrow(repeats: &mut [bool], is_same: impl Fn(usize, usize) -> bool) {
+        for (row, repeats) in repeats.iter_mut().enumerate().skip(1) {
+            *repeats = *repeats && is_same(row - 1, row);
+        }
+    }
+    let mut repeats: Vec<bool> = (0..rows).map(|row| row > 0).collect();
+    for column in columns {
+        if column.nulls().any() {
+            narrow(&mut repeats, |a, b| column.is_null(a) == column.is_null(b));
+        }
+        match column.values() {
+            Values::Int2(of) => narrow(&mut repeats, |a, b| of[a] == of[b]),
+            Values::Int4(of) | Values::Date(of) => narrow(&mut repeats, |a, b| of[a] == of[b]),
+            Values::Int8(of) | Values::Timestamp(of) | Values::TimestampTz(of) => {
+                narrow(&mut repeats, |a, b| of[a] == of[b]);
+            }
+            // To compare others costs about what it does to look them up.
+            _ => return vec![false; rows],
+        }
+    }
+    repeats
+}
+
 #[cfg(test)]
 mod tests {
+    use phantom_types::{Datum, TypeId};
+
     use super::*;
+
+    #[test]
+    fn a_row_repeats_a_key_if_all_its_columns_do_and_null_is_not_zero() {
+        let column = |values: [Option<i32>; 5]| {
+            let mut column = Column::with_capacity(TypeId::INT4, values.len());
+            for value in values {
+                column.push(&value.map_or(Datum::Null, Datum::Int4));
+            }
+            column
+        };
+        let columns =
+            [column([Some(0), Some(0), None, None, None]), column([1, 1, 1, 1, 2].map(Some))];
+        assert_eq!(repeats(&columns, 5), [false, true, false, true, false]);
+    }
 
     #[test]
     fn keys_are_numbered_in_the_order_in_which_they_come() {

@@ -13,7 +13,7 @@ use super::ordered::OrderedRows;
 use super::rows::value_bytes;
 use super::{Operator, Progress, StepContext};
 use crate::bound::SortKey;
-use crate::execute::key_table::{KeyTable, row_key};
+use crate::execute::key_table::{KeyTable, repeats, row_key};
 use crate::execute::memory::Reservation;
 use crate::execute::program::Program;
 
@@ -230,16 +230,15 @@ impl HashAggregate {
             columns.push(key.run(batch.columns(), batch.selection(), cx.eval)?);
         }
         let mut groups = Vec::with_capacity(batch.rows());
-        let (mut key, mut before) = (Vec::with_capacity(64), Vec::with_capacity(64));
-        for row in 0..batch.rows() {
-            row_key(&columns, row, &mut key);
+        let mut key = Vec::with_capacity(64);
+        for (row, repeats) in repeats(&columns, batch.rows()).into_iter().enumerate() {
             // Neighbours often are of one group.
-            if let Some(group) = groups.last().copied().filter(|_| key == before) {
+            if let Some(group) = groups.last().copied().filter(|_| repeats) {
                 groups.push(group);
                 continue;
             }
+            row_key(&columns, row, &mut key);
             let (group, is_new) = self.table.insert(&key);
-            std::mem::swap(&mut key, &mut before);
             if is_new {
                 for (to, from) in self.key_columns.iter_mut().zip(&columns) {
                     to.push_from(from, row);
