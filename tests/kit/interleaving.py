@@ -19,11 +19,16 @@ What is legal, and no difference:
 - Rows are locked in the order in which they are found, which is each server's own. While a
   session waits it may hold others there: nobody asks then for what is free (`NOWAIT`, `SKIP
   LOCKED`), and the script ends if PhantomDB has a session wait that PostgreSQL lets go on.
+- Who waits for what was locked under a savepoint that is released, as each line's is here, waits
+  for the whole transaction in PostgreSQL. In PhantomDB it goes on once that is rolled back to an
+  earlier one, and the script ends.
 - A row that is wrong may be refused before its locks are there, or after, as may a change of a
   table.
 - Where a transaction keeps one snapshot, both end what it cannot go on with, and PhantomDB some
   more: a statement that has waited for a row which has changed, and `KEY SHARE` of such a row.
   PostgreSQL refuses new rows whose parent, or a unique value of it, is newer than the snapshot.
+- A row that has changed since a snapshot, and that another has locked, is taken for `NOWAIT` and
+  `SKIP LOCKED` in PhantomDB. PostgreSQL sees the change first, and ends the transaction.
 - Who uses a key anew that another has freed since its snapshot sees two rows with that key in
   PostgreSQL, and its own in PhantomDB. Its answers may differ once PostgreSQL shows it both.
 - DO NOTHING locks all unique values of its row in PhantomDB, and asks of a snapshot only that it
@@ -331,7 +336,13 @@ class Interleaving:
         found = advance(self.found.ask(name, sql))
         if ended := self._judge(name, sql, wanted, found, has_waited=False):
             return ended
-        return self._go_on()
+        if ended := self._go_on():
+            return ended
+        has_gone_back = sql.startswith("ROLLBACK TO") or bool(wanted.errors)
+        waits = (other for other, it in self.waiting.items() if not it.answer)
+        if has_gone_back and not all(self.found.blocking(other) for other in waits):
+            return Ended.OTHER_LOCKS
+        return None
 
     def _wait(self, name: str, sql: str, theirs: Running) -> Ended | None:
         """Have a line wait on PhantomDB too, unless it is one to leave out."""
@@ -422,6 +433,9 @@ class Interleaving:
         if name in self.with_twins and not answers[1].sqlstate.startswith("XX"):
             return bool(compare(*answers, sql))
         wanted, found = (answer.sqlstate for answer in answers)
+        if wanted == SERIALIZATION and any(words in sql for words in ASKS_WHAT_IS_FREE):
+            others = (status for it, status in self.oracle.status.items() if it != name)
+            return found in {"", TAKEN} and set(others) != {"I"}
         if wanted == SERIALIZATION and not found:
             is_of_parent = "FOR KEY SHARE" in answers[0].error.get("W", "")
             return is_of_parent or answers[1].tags == ["INSERT 0 0"]
