@@ -22,6 +22,10 @@ What is legal, and no difference:
 - Who waits for what was locked under a savepoint that is released, as each line's is here, waits
   for the whole transaction in PostgreSQL. In PhantomDB it goes on once that is rolled back to an
   earlier one, and the script ends.
+- Who has waited for a row keeps its lock on both, also if the row is not meant any more. The second
+  run in PostgreSQL has given that back, so that others may wait for it in PhantomDB alone.
+- PostgreSQL waits in spite of `NOWAIT` for tables, and for newer versions of a row that it locks
+  for `KEY SHARE`: such a line is left out.
 - A row that is wrong may be refused before its locks are there, or after, as may a change of a
   table.
 - Where a transaction keeps one snapshot, both end what it cannot go on with, and PhantomDB some
@@ -295,6 +299,8 @@ class Interleaving:
         self.steady: set[str] = set()
         #: Those of them to which PostgreSQL has shown two rows with one key.
         self.with_twins: set[str] = set()
+        #: Sessions whose transaction has waited.
+        self.waited: set[str] = set()
         #: What was done, in the way of `test_interleaved.py`.
         self.told: list[str] = []
 
@@ -327,6 +333,7 @@ class Interleaving:
         if sql.startswith("BEGIN"):
             self.steady.discard(name)
             self.with_twins.discard(name)
+            self.waited.discard(name)
             self.steady |= {name} if "REPEATABLE" in sql else set()
         theirs = self.oracle.run(name, sql)
         wanted = advance(theirs)
@@ -349,7 +356,8 @@ class Interleaving:
         of_others = self.oracle.blocking(name)
         is_deadlock = any(name in self.oracle.blocking(other) for other in of_others)
         is_read = sql.startswith("SELECT") and " FOR " not in sql
-        if is_read or sql.startswith(EXCLUSIVE) or (self.waiting and not is_deadlock):
+        need_not_wait = is_read or sql.startswith(EXCLUSIVE) or sql.endswith(ASKS_WHAT_IS_FREE)
+        if need_not_wait or (self.waiting and not is_deadlock):
             if sql.startswith(OF_BLOCKS):
                 return Ended.TWO_WAIT
             theirs.close()
@@ -380,6 +388,7 @@ class Interleaving:
                 continue
             self.told.append(f"{name}<")
             del self.waiting[name]
+            self.waited.add(name)
             found = it.answer or advance(it.ours)
             if ended := self._judge(name, it.sql, wanted, found, has_waited=True):
                 return ended
@@ -415,6 +424,8 @@ class Interleaving:
         if self.waiting or wanted.errors or sql.startswith(("CREATE", *EXCLUSIVE)):
             return True
         if wanted.tags[0].endswith(" 0") and any(words in sql for words in LOCKS_FIRST):
+            return True
+        if self.found.blocking(name) <= self.waited and not sql.startswith("INSERT"):
             return True
         return self.found.wants_table(name) and self.oracle.changes_schema()
 
