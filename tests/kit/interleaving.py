@@ -27,7 +27,7 @@ What is legal, and no difference:
 - PostgreSQL waits in spite of `NOWAIT` for tables, and for newer versions of a row that it locks
   for `KEY SHARE`: such a line is left out.
 - A row that is wrong may be refused before its locks are there, or after, as may a change of a
-  table.
+  table. So DO NOTHING may pass its row over at once for one that is committed.
 - Where a transaction keeps one snapshot, both end what it cannot go on with, and PhantomDB some
   more: a statement that has waited for a row which has changed, and `KEY SHARE` of such a row.
   PostgreSQL refuses new rows whose parent, or a unique value of it, is newer than the snapshot.
@@ -369,7 +369,7 @@ class Interleaving:
             answer = advance(ours)
             if answer and (self.oracle.status[name] == "I" or self.oracle.wants_table(name)):
                 return Ended.OTHER_LOCKS
-            if answer and answer.sqlstate[:2] in OF_ROWS:
+            if answer and (answer.sqlstate[:2] in OF_ROWS or answer.tags == ["INSERT 0 0"]):
                 return Ended.OTHER_LOCKS
             self.waiting[name] = Waiting(sql, theirs, ours, answer)
             return None
