@@ -9,8 +9,6 @@ Values are few, so that sessions meet at rows, keys and unique values. What is l
   deferred foreign keys, for which PostgreSQL refuses to change a table.
 - REPEATABLE READ without a read to begin with: the snapshot of a first statement that waits is of
   before that in PostgreSQL, and of after it in PhantomDB.
-- Another type for a column of `child`: its rows are written anew, and lock their parents as new
-  rows do. In PostgreSQL they lock none.
 - A first SET CONSTRAINTS behind a savepoint: PostgreSQL does not take that one back.
 - Updates that move unique values of several rows: PostgreSQL fails at the first that is taken in
   the order of its file.
@@ -93,7 +91,7 @@ SCHEMA = {
     "DROP TABLE own_{s}": 1,
     "ALTER TABLE parent ADD COLUMN x{s} int DEFAULT {v}": 2,
     "ALTER TABLE parent DROP CONSTRAINT parent_v_check": 1,
-    "ALTER TABLE loose ALTER v TYPE bigint": 1,
+    "ALTER TABLE child ALTER v TYPE bigint": 1,
     "ALTER TABLE loose ADD COLUMN x{s} text": 2,
     "ALTER TABLE loose DROP COLUMN x{s}": 2,
     "CREATE INDEX parent_v_{s} ON parent (v)": 2,

@@ -189,3 +189,33 @@ ALTER TABLE lonely ALTER a TYPE bigint USING lonely.a + 1
 SELECT * FROM lonely ORDER BY a
 
 DROP TABLE lonely
+
+# Rows that only move need no parent that they did not have.
+
+CREATE TABLE moved_parents (k int PRIMARY KEY)
+
+CREATE TABLE moved (k int, p int, q int, v int)
+
+INSERT INTO moved VALUES (1, 7, 8, 1)
+
+ALTER TABLE moved ADD CONSTRAINT moved_p FOREIGN KEY (p) REFERENCES moved_parents NOT VALID
+
+ALTER TABLE moved ADD FOREIGN KEY (q) REFERENCES moved_parents INITIALLY DEFERRED NOT VALID
+
+ALTER TABLE moved ALTER v TYPE bigint
+
+ALTER TABLE moved ADD PRIMARY KEY (k)
+
+ALTER TABLE moved ADD COLUMN z serial, ADD UNIQUE (z)
+
+ALTER TABLE moved ALTER v TYPE numeric, VALIDATE CONSTRAINT moved_p
+
+ALTER TABLE moved ALTER v TYPE numeric, ADD FOREIGN KEY (k) REFERENCES moved_parents
+
+ALTER TABLE moved ALTER v TYPE numeric; INSERT INTO moved (k, p) VALUES (2, 9)
+
+INSERT INTO moved (k, z) VALUES (2, 1)
+
+SELECT * FROM moved
+
+DROP TABLE moved, moved_parents

@@ -81,7 +81,7 @@ pub(crate) const BY_OID: &str = "pg_constraint";
 /// What looks whether foreign keys hold of all that a transaction has written.
 pub fn due(keys: &Set<u32>) -> Step {
     let names: Vec<String> = keys.iter().map(|oid| format!("{BY_OID}.\"{oid}\"")).collect();
-    Step { text: format!("SET CONSTRAINTS {} IMMEDIATE", names.join(", ")), refusal: None }
+    Step::of(format!("SET CONSTRAINTS {} IMMEDIATE", names.join(", ")))
 }
 
 /// A table as it will be: what a change makes of it, as far as foreign keys ask.

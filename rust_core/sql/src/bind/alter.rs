@@ -49,7 +49,7 @@ impl Binder<'_> {
         for command in &alter.cmds {
             match inner(Some(command)) {
                 Some(Node::AlterTableCmd(command)) => {
-                    actions.extend(self.actions(command, &name, &mut checks)?);
+                    actions.extend(self.actions(command, (&name, &actions), &mut checks)?);
                 }
                 other => return Err(Error::unsupported(words::of(other))),
             }
@@ -159,11 +159,11 @@ impl Binder<'_> {
         Ok(self.whole_name(&range.schemaname, &range.relname))
     }
 
-    /// What a command does at once; CHECK constraints come when all columns are known.
+    /// What a command does at once, behind those `before` it; CHECK constraints come when all columns are known.
     fn actions(
         &mut self,
         command: &protobuf::AlterTableCmd,
-        of: &TableName,
+        (of, before): (&TableName, &[Action]),
         checks: &mut Vec<protobuf::Constraint>,
     ) -> Result<Vec<Action>> {
         match (command.subtype(), inner(command.def.as_deref())) {
@@ -207,7 +207,12 @@ impl Binder<'_> {
                 if let Some(table) = self.context.catalog.table(&of.0, &of.1) {
                     // Where one stands that is not there, nobody is told.
                     let is_absent = |error: &Error| error.sqlstate == sqlstate::UNDEFINED_COLUMN;
-                    self.key_columns(&table.columns, &key).map_err(|error| {
+                    let added = before.iter().filter_map(|action| match action {
+                        Action::AddColumn { column, .. } => Some(column),
+                        _ => None,
+                    });
+                    let columns: Vec<Column> = table.columns.iter().chain(added).cloned().collect();
+                    self.key_columns(&columns, &key).map_err(|error| {
                         if is_absent(&error) { error.with_position(0) } else { error }
                     })?;
                 }

@@ -247,7 +247,7 @@ fn probe(table: &Table, check: &Check) -> Step {
         .with_table(&table.schema, &table.name)
         .with_constraint(&check.name);
     let text = format!("SELECT 1 FROM {schema}.{name} WHERE NOT ({condition}) LIMIT 1");
-    Step { text, refusal: Some(refusal) }
+    Step { refusal: Some(refusal), ..Step::of(text) }
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use phantom_types::{Datum, quoted};
 
 use super::{Binder, strings_of};
 use crate::bound::{Expr, ExprKind};
-use crate::catalog::{Column, Identity};
+use crate::catalog::{Column, Identity, Table};
 use crate::schema::{Action, Step, TableName, object_name};
 use crate::statement::NEXTVAL;
 
@@ -27,6 +27,15 @@ pub(super) fn key_of_rows(table: &str, name: &str, columns: Vec<String>) -> Acti
 /// would choose.
 pub(super) fn name_of_rows(table: &str) -> String {
     object_name(table, "", "........pg.rows........")
+}
+
+/// The foreign keys of a table whose rows are written anew, but for those that are to be proved of them. No
+/// value of their columns changes: that is refused.
+pub(super) fn untouched_keys(table: &Table, actions: &[Action]) -> Vec<u32> {
+    let is_validated = |key: &str| {
+        actions.iter().any(|it| matches!(it, Action::ValidateConstraint(name) if name == key))
+    };
+    table.foreign_keys.iter().filter(|key| !is_validated(&key.name)).map(|key| key.oid).collect()
 }
 
 impl Binder<'_> {
@@ -61,7 +70,7 @@ impl Binder<'_> {
             let refusal = refusal.with_table(&table.schema, name).with_column(column);
             let column = quoted(column);
             let text = format!("SELECT 1 FROM {schema}.{from} WHERE {column} IS NULL LIMIT 1");
-            Step { text, refusal: Some(refusal) }
+            Step { refusal: Some(refusal), ..Step::of(text) }
         };
         // A column that comes with the key has its values from the copy on.
         let known = columns.iter().filter(|column| table.attnum(column).is_some());
@@ -78,8 +87,9 @@ impl Binder<'_> {
                  SELECT {there} FROM {schema}.{from}"
             ),
             refusal: Some(taken),
+            untouched: untouched_keys(table, actions),
         });
-        steps.push(Step { text: format!("DROP TABLE {schema}.{from}"), refusal: None });
+        steps.push(Step::of(format!("DROP TABLE {schema}.{from}")));
         steps
     }
 

@@ -13,7 +13,7 @@ use super::coerce::{Context, can_coerce};
 use super::collation::is_collatable;
 use super::default::text_of;
 use super::expression::location_of;
-use super::key::name_of_rows;
+use super::key::{name_of_rows, untouched_keys};
 use super::{Binder, inner};
 use crate::catalog::{Collation, Column, ColumnDefault, Identity, Table};
 use crate::schema::{Action, NewType, Step, TableName};
@@ -135,7 +135,7 @@ impl Binder<'_> {
             {
                 let (schema, sequence) = (quoted(&sequence.schema), quoted(&sequence.name));
                 let text = format!("ALTER SEQUENCE {schema}.{sequence} AS {}", self.called(new.ty));
-                steps.push(Step { text, refusal: None });
+                steps.push(Step::of(text));
             }
         }
         let (to, from) = (to.join(", "), from.join(", "));
@@ -144,8 +144,8 @@ impl Binder<'_> {
             "INSERT INTO {schema}.{name} ({to}) OVERRIDING SYSTEM VALUE \
              SELECT {from} FROM {schema}.{rows} AS {name}"
         );
-        steps.push(Step { text, refusal: None });
-        steps.push(Step { text: format!("DROP TABLE {schema}.{rows}"), refusal: None });
+        steps.push(Step { untouched: untouched_keys(&table, actions), ..Step::of(text) });
+        steps.push(Step::of(format!("DROP TABLE {schema}.{rows}")));
         actions.insert(0, Action::MoveRows(old));
         Ok(steps)
     }
@@ -210,7 +210,7 @@ impl Binder<'_> {
             let refusal = Some(refusal.with_table(schema, name).with_column(column));
             let (schema, name, column) = (quoted(schema), quoted(name), quoted(column));
             let text = format!("SELECT 1 FROM {schema}.{name} WHERE {column} IS NULL LIMIT 1");
-            Some(Step { text, refusal })
+            Some(Step { refusal, ..Step::of(text) })
         };
         actions.iter().filter_map(step).collect()
     }

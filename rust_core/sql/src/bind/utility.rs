@@ -41,7 +41,7 @@ impl Binder<'_> {
             let table = self.look_up(range).map_err(|error| error.with_position(0))?;
             let (schema, name) = (quoted(&table.schema), quoted(&table.name));
             let text = format!("SELECT 1 FROM {schema}.{name} WHERE false FOR KEY SHARE");
-            steps.push(Step { text, refusal: None });
+            steps.push(Step::of(text));
         }
         Ok(Utility::Lock(steps))
     }

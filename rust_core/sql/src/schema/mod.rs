@@ -413,6 +413,15 @@ pub struct Step {
     pub text: String,
     /// Why the change is refused if a row is returned, or if it fails with the same code.
     pub refusal: Option<Error>,
+    /// Foreign keys that are not checked of the rows that it writes, by their OIDs: those only move.
+    pub untouched: Vec<u32>,
+}
+
+impl Step {
+    /// A statement that is run as any other.
+    pub fn of(text: String) -> Self {
+        Self { text, refusal: None, untouched: Vec::new() }
+    }
 }
 
 /// What has a name among the tables.

@@ -15,13 +15,16 @@ pub struct Constraints {
     all: Option<bool>,
     /// What was said since of single ones, by their OIDs.
     named: Map<u32, bool>,
+    /// Those that the running statement neither checks nor leaves to the commit (`Step::untouched`).
+    untouched: Vec<u32>,
 }
 
 impl Constraints {
-    /// Whether a foreign key is checked only when the transaction commits.
+    /// Whether the running statement leaves a foreign key to the commit.
     pub fn defers(&self, key: &ForeignKey) -> bool {
         let said = self.named.get(&key.oid).copied().or(self.all);
         match key.deferral {
+            _ if self.untouched.contains(&key.oid) => false,
             Deferral::Never => false,
             Deferral::Possible => said.unwrap_or(false),
             Deferral::Initial => said.unwrap_or(true),
@@ -30,12 +33,14 @@ impl Constraints {
 
     /// Those foreign keys of some tables that are checked at another time than at first.
     fn switched(&self, tables: &[Arc<Table>]) -> Vec<u32> {
-        if self.all.is_none() && self.named.is_empty() {
+        if self.all.is_none() && self.named.is_empty() && self.untouched.is_empty() {
             return Vec::new();
         }
         let keys = tables.iter().flat_map(|table| &table.foreign_keys);
-        let is_switched =
-            |key: &&ForeignKey| self.defers(key) != (key.deferral == Deferral::Initial);
+        let is_switched = |key: &&ForeignKey| {
+            let is_passed_over = self.defers(key) || self.untouched.contains(&key.oid);
+            is_passed_over != (key.deferral == Deferral::Initial)
+        };
         keys.filter(is_switched).map(|key| key.oid).collect()
     }
 }
@@ -46,11 +51,16 @@ impl Settings {
         &self.transaction.constraints
     }
 
+    /// Says which foreign keys are no matter of the next statement.
+    pub fn leave_untouched(&mut self, keys: Vec<u32>) {
+        self.transaction.constraints.untouched = keys;
+    }
+
     /// Says when it does: of some, by their OIDs, or of all.
     pub fn set_constraints(&mut self, named: Option<&[u32]>, deferred: bool) {
         let said = &mut self.transaction.constraints;
         match named {
-            None => *said = Constraints { all: Some(deferred), named: Map::new() },
+            None => *said = Constraints { all: Some(deferred), ..Constraints::default() },
             Some(named) => said.named.extend(named.iter().map(|oid| (*oid, deferred))),
         }
     }

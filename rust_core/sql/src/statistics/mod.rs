@@ -148,7 +148,7 @@ pub(crate) fn analyzing(table: &Table, columns: &[u16]) -> Step {
     let columns: Vec<String> = columns.iter().map(|column| format!("\"{column}\"")).collect();
     let columns = columns.join(", ");
     let columns = if columns.is_empty() { columns } else { format!(" ({columns})") };
-    Step { text: format!("ANALYZE {BY_OID}.\"{}\"{columns}", table.oid), refusal: None }
+    Step::of(format!("ANALYZE {BY_OID}.\"{}\"{columns}", table.oid))
 }
 
 impl CatalogSnapshot {

@@ -88,7 +88,7 @@ impl PgSession {
     /// What drops the temporary tables that go with what a utility has discarded.
     pub(super) fn discarding(&self, utility: &Utility) -> Option<Step> {
         let discards = matches!(utility, Utility::Discard(Discard::All));
-        let step = || Step { text: "DISCARD TEMP".to_owned(), refusal: None };
+        let step = || Step::of("DISCARD TEMP".to_owned());
         (discards && self.settings.uses_temporary()).then(step)
     }
 

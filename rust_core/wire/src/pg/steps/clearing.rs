@@ -78,7 +78,7 @@ impl PgSession {
                 OnCommit::Drop => format!("DROP TABLE {name} CASCADE"),
                 OnCommit::DeleteRows | OnCommit::Preserve => format!("DELETE FROM {name}"),
             };
-            Some(Step { text, refusal: None })
+            Some(Step::of(text))
         });
         let steps: Vec<Step> = settling.into_iter().chain(steps).collect();
         if steps.is_empty() {

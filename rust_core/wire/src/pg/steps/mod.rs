@@ -84,6 +84,7 @@ impl PgSession {
         outcome: Outcome,
     ) -> Option<(Activity, Outcome)> {
         let Some(mut steps) = self.steps.take() else { return Some((activity, outcome)) };
+        self.settings.leave_untouched(Vec::new());
         let is_step = matches!(activity, Activity::Stepping);
         let failure = match outcome {
             Outcome::Failed(error) if is_step => steps.failure(&error),
@@ -111,6 +112,8 @@ impl PgSession {
                 statement.plan_error.clone().expect("matched above")
             }
             Outcome::Prepared(statement, _) => {
+                let untouched = steps.left.front().map(|step| step.untouched.clone());
+                self.settings.leave_untouched(untouched.unwrap_or_default());
                 self.steps = Some(steps);
                 let is_last = statement.is_analysis() && self.transaction.block == Block::None;
                 let request = self.run_request(statement, Vec::new(), is_last);
