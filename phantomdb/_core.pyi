@@ -2,13 +2,32 @@
 
 from typing import final
 
-__all__ = ["FEATURES", "VERSION", "CoreError", "NodeCore", "Reactor", "Security"]
+__all__ = [
+    "FEATURES",
+    "POSTGRES_VERSION",
+    "VERSION",
+    "CoreError",
+    "NodeCore",
+    "Reactor",
+    "Security",
+    "check_setting",
+    "is_password",
+]
 
 #: The version of the wheel.
 VERSION: str
 
 #: What this release can read that the first could not, a bit each.
 FEATURES: int
+
+#: The version of PostgreSQL whose behaviour it has.
+POSTGRES_VERSION: str
+
+def is_password(verifier: str, password: str) -> bool:
+    """Return whether a verifier of SCRAM is that of a password."""
+
+def check_setting(name: str, value: str) -> None:
+    """Raise `CoreError` unless a session could set that."""
 
 class CoreError(Exception):
     """An answer of the core: `args` are (SQLSTATE, message)."""
@@ -71,9 +90,8 @@ class Reactor:
 
     @staticmethod
     def start(
-        peers: list[int],
-        clients: list[int],
-        slots: tuple[int, int],
+        doors: list[list[int]],
+        slots: tuple[int, int, int],
         startup_s: float,
         handshake_s: float,
         security: Security,
@@ -81,7 +99,8 @@ class Reactor:
     ) -> Reactor:
         """Start the thread with listening sockets, by descriptor, which are its own from now on.
 
-        `slots` are the connections at once, of peers and of clients. Clients are not let in yet.
+        `doors` are those of peers, clients, readers and operators; `slots` the connections at once,
+        of peers, of clients and readers, and of operators. Clients are not let in yet.
         """
 
     def attach(self, core: NodeCore) -> None:
@@ -102,6 +121,7 @@ class Reactor:
         `dial_failed`, token, why |
         `link_up`, peer, link | `link_down`, peer, link, why | `door_full`, door | `accept_failed`,
         door, why | `clients_gone` | `slow_turn`, ms, parts. Doors are numbered peers first.
+        `http`, connection, address, trust, its role or reason, method, path, query, headers, body.
         """
 
     def check(self) -> None:
@@ -144,14 +164,17 @@ class Reactor:
         Ends with CBOR [[name, node, life, whether its session is live here]..].
         """
 
+    def role(self, token: int, name: str, whence: str) -> None:
+        """Ask for a role: ends with [OID or 0, verifier, is a superuser, [roles it acts for..]]."""
+
     def look(self, token: int) -> None:
         """End at once: what is shown then is not older than this call."""
 
     def campaign(self, groups: list[int]) -> None:
         """Begin elections."""
 
-    def leave(self, token: int, group: int) -> None:
-        """Hand leadership over once a member misses nothing.
+    def leave(self, token: int, group: int, heir: int) -> None:
+        """Hand leadership over once `heir` misses nothing; 0 is any member.
 
         Ends with false if the group is not led here, or nobody could lead it.
         """
@@ -183,6 +206,12 @@ class Reactor:
 
     def finish_links(self) -> None:
         """Send peers what waits for them, and then the end."""
+
+    def respond(self, conn: int, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
+        """Answer an event `http`."""
+
+    def describe(self, profile: bytes) -> None:
+        """Say what the core cannot know of its node: CBOR of `phantomdb.core.profile.Profile`."""
 
     def open_clients(self) -> None:
         """Serve clients from now on."""

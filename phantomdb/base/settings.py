@@ -67,8 +67,8 @@ class Limits:
     startup_s: float = 60.0
     #: How long a peer may take for its handshake, and an HTTP client for its first request.
     handshake_s: float = 5.0
-    #: How long an HTTP client may take for a later request: a scraper comes back within a minute.
-    idle_s: float = 75.0
+    #: How long a node that stops lets clients in after it has told balancers: they look twice.
+    notice_s: float = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +116,10 @@ class NodeSettings:
     listen_pg: tuple[Address, ...]
     listen_peer: tuple[Address, ...]
     listen_admin: Address
+    #: Where sessions begin read only, and read the replicas of this node; or nowhere.
+    listen_pg_read: Address | None = None
+    #: Names and values; `nofailover` and `noloadbalance` mean something here.
+    tags: tuple[tuple[str, str], ...] = ()
     #: A directory for a socket of the file system, or none.
     listen_unix: str | None = None
     #: What others are told in place of the first address that a door listens on, or none.

@@ -79,39 +79,6 @@ class Random(Protocol):
         ...
 
 
-class Stream(Protocol):
-    """A connection that keeps the order of its bytes."""
-
-    async def receive_some(self, max_bytes: int | None = None) -> bytes | bytearray:
-        """Return some bytes, or none at the end."""
-        ...
-
-    async def send_all(self, data: bytes | bytearray | memoryview) -> None:
-        """Send everything; cancelled in the middle, the connection is of no more use."""
-        ...
-
-    async def aclose(self) -> None:
-        """Close it."""
-        ...
-
-
-class Listener(Protocol):
-    """A socket that takes connections, to be served here."""
-
-    @property
-    def address(self) -> Address:
-        """Where it listens; its port is never 0."""
-        ...
-
-    async def accept(self) -> Stream:
-        """Return the next connection."""
-        ...
-
-    async def aclose(self) -> None:
-        """Close it; connections live on."""
-        ...
-
-
 class Door(Protocol):
     """A listening socket that nobody serves yet."""
 
@@ -137,12 +104,8 @@ class Door(Protocol):
 class Network(Protocol):
     """What connects nodes and clients."""
 
-    async def listen(self, address: Address) -> Listener:
-        """Listen, and accept here; raises `OSError` if the address is in use or not ours."""
-        ...
-
     def bind(self, address: Address) -> Door:
-        """Listen for another to accept; raises `OSError` as `listen` does."""
+        """Listen for another to accept; raises `OSError` if the address is in use or not ours."""
         ...
 
     def bind_path(self, path: Path) -> Door:

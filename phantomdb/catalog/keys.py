@@ -13,6 +13,13 @@ FIRST_SET = 1
 #: Nodes by id; counters by number.
 NODES = 1
 COUNTERS = 3
+#: The one row of what operators have set; tokens by their hashes.
+CONFIGURATION = 16
+TOKENS = 17
+#: Journals, by the numbers of their entries.
+AUDIT = 18
+DECISIONS = 19
+HISTORY = 20
 
 #: The counter of OIDs, and where it begins: users' objects have none below, as in PostgreSQL.
 OID_COUNTER = 1

@@ -5,7 +5,10 @@ import importlib
 import click
 
 #: Verb to the module that has it: modules are imported when their verb is run.
-_VERBS = {"start": "start", "status": "status", "demo": "demo", "cert": "cert"}
+_VERBS = {"start": "start", "status": "status", "demo": "demo", "cert": "cert"} | {
+    verb: f"operate.{verb}"
+    for verb in ("stop", "ha", "node", "proxy", "decision", "token", "audit")
+}
 
 
 class _Verbs(click.Group):
@@ -35,6 +38,13 @@ phantomdb demo                      a whole cluster on real data, here
 phantomdb start --data ./node1      one node
 phantomdb status --address H:P      what a cluster is doing
 phantomdb cert authority            certificates of nodes and clients
+phantomdb ha switchover             another primary
+phantomdb proxy haproxy             the file of a balancer
+phantomdb node list                 the members
+phantomdb stop --address H:P        drain a node, and end it
+phantomdb decision list             what has happened, and why
+phantomdb token create ROLE         a login for programs
+phantomdb audit                     who has done what
 """
 
 

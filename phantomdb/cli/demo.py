@@ -27,17 +27,17 @@ FAILED, REFUSED, INTERRUPTED = 1, 3, 130
 )
 @click.option(
     "--load",
-    type=click.Choice(["flights"]),
+    type=click.Choice(["flights", "bank"]),
     default="flights",
     show_default=True,
-    help="The data: departures from New York in 2013, 367,687 rows in five tables.",
+    help="Departures from New York in 2013, 367,687 rows in five tables; or a bank's transfers.",
 )
 @click.option(
     "--trouble",
-    type=click.Choice(["none", "kill-leader"]),
+    type=click.Choice(["none", "kill-leader", "failover"]),
     default="none",
     show_default=True,
-    help="What breaks while somebody writes.",
+    help="What breaks while somebody writes: kill-leader goes with flights, failover with bank.",
 )
 @click.option(
     "--keep", is_flag=True, help="Leave the cluster running until Ctrl-C, and its files after."
@@ -67,15 +67,16 @@ def demo(
     """Start a cluster here, load real data, ask, break it, and check that nothing is lost.
 
     Answers are compared with SQLite's on the same rows. With kill-leader the leader is ended by
-    SIGKILL in the middle of writes, and every acknowledged row is looked for on all nodes.
+    SIGKILL in the middle of writes, and every acknowledged row is looked for on all nodes. With
+    failover the primary is killed, switched and stopped, behind HAProxy where that is installed.
 
     Exit codes: 0 everything held; 1 a check failed, which is named; 2 usage; 3 refused; 130
     interrupted.
     """
-    assert load == "flights", "click knows the choices"
-    kill_leader = trouble == "kill-leader"
-    if kill_leader and nodes == "1":
-        raise click.UsageError("--trouble kill-leader needs --nodes 3: one has nobody to take over")
+    if trouble not in ("none", {"flights": "kill-leader", "bank": "failover"}[load]):
+        raise click.UsageError(f"--trouble {trouble} does not go with --load {load}")
+    if trouble != "none" and nodes == "1":
+        raise click.UsageError(f"--trouble {trouble} needs --nodes 3: one has nobody to take over")
     # SIGTERM ends it as Ctrl-C does: with all of its processes.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     world = RealWorld.make()
@@ -89,7 +90,7 @@ def demo(
         # Only now, so that `phantomdb --help` works where psycopg is missing.
         from phantomdb.demo.run import Demo, Plan  # noqa: PLC0415
 
-        plan = Plan(int(nodes), kill_leader, keep, directory, rows)
+        plan = Plan(int(nodes), load, trouble != "none", keep, directory, rows)
         failed = Demo(plan, output, world.clock, world.random).run()
     except PhantomError as error:
         output.fail(error)

@@ -1,5 +1,6 @@
 """`phantomdb start`: a node in the foreground."""
 
+import os
 import re
 import sys
 
@@ -131,6 +132,18 @@ class _Addresses(click.ParamType[tuple[Address, ...]]):
             self.fail(str(error), param, ctx)
 
 
+def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tuple[str, str], ...]:
+    """Read NAME[=VALUE],..; a name alone is true."""
+    pairs = (part.strip().partition("=") for part in text.split(",") if part)
+    tags = {name: value or "true" for name, _, value in pairs}
+    for name, value in tags.items():
+        if not (NodeSettings.is_name(name) and NodeSettings.is_name(value)):
+            raise click.BadParameter("names and values are letters, digits, . _ -")
+        if name in ("nofailover", "noloadbalance") and value not in ("true", "false"):
+            raise click.BadParameter(f"{name} is true or false")
+    return tuple(tags.items())
+
+
 @click.command(
     context_settings={"auto_envvar_prefix": "PHANTOMDB"},
     epilog="Example: phantomdb start --data ./n1 --listen-pg 127.0.0.1:5432",
@@ -195,6 +208,12 @@ class _Addresses(click.ParamType[tuple[Address, ...]]):
     help="Where PostgreSQL clients connect; others are told of the first.",
 )
 @click.option(
+    "--listen-pg-read",
+    type=_Address(),
+    default=None,
+    help="Where sessions begin read only, and read this node's replicas, up to 5 s old.",
+)
+@click.option(
     "--listen-unix",
     type=_Text(),
     default=None,
@@ -212,7 +231,7 @@ class _Addresses(click.ParamType[tuple[Address, ...]]):
     type=_Address(),
     default="127.0.0.1:5434",
     show_default=True,
-    help="Where /liveness, /readiness, /cluster and /metrics are.",
+    help="Where HTTP is answered: health checks, /metrics, and the verbs of operators.",
 )
 @click.option(
     "--advertise-pg",
@@ -231,6 +250,21 @@ class _Addresses(click.ParamType[tuple[Address, ...]]):
     type=_Address(),
     default=None,
     help="What others are told of --listen-admin.  [default: that address, or the host's name]",
+)
+@click.option(
+    "--tags",
+    type=_Text(),
+    default="",
+    callback=_tags,
+    metavar="NAME[=VALUE],...",
+    help="For balancers: nofailover, noloadbalance, and any of your own.",
+)
+@click.option(
+    "--ready-fd",
+    type=click.IntRange(1, 1 << 16),
+    default=1,
+    metavar="N",
+    help="The descriptor that the ready line is written to.  [default: stdout]",
 )
 @click.option(
     "--certs",
@@ -260,12 +294,15 @@ def start(
     join: tuple[Address, ...],
     network: str,
     listen_pg: tuple[Address, ...],
+    listen_pg_read: Address | None,
     listen_unix: str | None,
     listen_peer: tuple[Address, ...],
     listen_admin: Address,
     advertise_pg: Address | None,
     advertise_peer: Address | None,
     advertise_admin: Address | None,
+    tags: tuple[tuple[str, str], ...],
+    ready_fd: int,
     certs: str | None,
     is_insecure: bool,
     distrusts_loopback: bool,
@@ -276,10 +313,14 @@ def start(
     line of JSON on stdout says that it serves, and where; logs are JSON lines on stderr.
 
     Exit codes: 0 stopped, 2 usage, 3 refused, 5 directory in use, 6 damaged, 7 the disk is full or
-    has failed, 8 port in use.
+    has failed, 8 port in use, 9 data of a newer release.
     """
     RealWorld.ignore_stray_signals()
     RealWorld.hold_standard_files()
+    try:
+        os.fstat(ready_fd)  # Else a file of the engine would get that number, and the line.
+    except OSError as closed:
+        raise click.BadParameter("it is not open", param_hint="--ready-fd") from closed
     world = RealWorld.make()
     shown = name or NodeSettings.name_of(data)
     to_stderr(shown)
@@ -292,6 +333,8 @@ def start(
         listen_pg=listen_pg,
         listen_peer=listen_peer,
         listen_admin=listen_admin,
+        listen_pg_read=listen_pg_read,
+        tags=tags,
         listen_unix=listen_unix,
         advertise_pg=advertise_pg,
         advertise_peer=advertise_peer,
@@ -305,12 +348,14 @@ def start(
     cores, descriptors = RealWorld.cores(), RealWorld.descriptors()
     launcher = Launcher(settings, world, cores=cores, descriptors=descriptors)
     try:
-        trio.run(launcher.run, RealWorld.say)
+        trio.run(launcher.run, lambda line: RealWorld.say(line, ready_fd))
     except* PhantomError as group:
         error = _first(group)
         hint = f"\n{error.hint}" if error.hint else ""
         click.echo(f"phantomdb: {error.message}{hint}", err=True)
         sys.exit(exit_code(error))
+    if launcher.restarts:
+        RealWorld.start_anew()
 
 
 def _first(group: BaseExceptionGroup[PhantomError]) -> PhantomError:

@@ -2,6 +2,8 @@
 
 import json
 import sys
+from collections import deque
+from contextlib import suppress
 from dataclasses import asdict
 
 import click
@@ -15,7 +17,9 @@ from phantomdb.node.world import RealWorld
 
 #: Where `phantomdb start` listens by default.
 _DEFAULT_ADDRESS = "127.0.0.1:5434"
-UNHEALTHY, REFUSED = 1, 3
+UNHEALTHY, REFUSED, INTERRUPTED = 1, 3, 130
+#: Between two screens of --watch, in seconds.
+WATCH_S = 1.0
 
 
 @click.command(
@@ -37,8 +41,9 @@ UNHEALTHY, REFUSED = 1, 3
     show_default=True,
     help="Seconds that a node may take to answer.",
 )
+@click.option("--watch", "watches", is_flag=True, help="Show it anew each second, until Ctrl-C.")
 @click.option("--no-color", is_flag=True, help="Print without colours.")
-def status(*, address: str, as_json: bool, timeout: float, no_color: bool) -> None:
+def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_color: bool) -> None:
     """Show members, groups and their replicas.
 
     Exit codes: 0 healthy; 1 a member is unreachable or degraded, or a group has no leader; 2 usage;
@@ -49,18 +54,43 @@ def status(*, address: str, as_json: bool, timeout: float, no_color: bool) -> No
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--address") from error
     output = TerminalOutput(RealWorld.make().clock, no_color=no_color)
+    if watches:
+        with suppress(KeyboardInterrupt):
+            _watch(where, timeout, output, as_json=as_json)
+        sys.exit(INTERRUPTED)
     try:
         cluster = view.look(where, timeout)
     except PhantomError as error:
         output.fail(error)
         sys.exit(REFUSED)
+    _tell(cluster, output, as_json=as_json)
+    if cluster.problems():
+        sys.exit(UNHEALTHY)
+
+
+def _watch(first: Address, timeout_s: float, output: TerminalOutput, *, as_json: bool) -> None:
+    """Show it for ever. Who watches a failover wants to see it: another member is asked then."""
+    doors = deque([first])
+    while True:
+        try:
+            cluster = view.look(doors[0], timeout_s)
+        except PhantomError as error:
+            output.fail(PhantomError(error.message))
+            doors.rotate(-1)
+        else:
+            doors += [it.admin for it in cluster.members if it.api_url and it.admin not in doors]
+            if not as_json:
+                click.clear()
+            _tell(cluster, output, as_json=as_json)
+        RealWorld.make().clock.sleep(WATCH_S)
+
+
+def _tell(cluster: ClusterView, output: TerminalOutput, *, as_json: bool) -> None:
     problems = cluster.problems()
     if as_json:
         click.echo(json.dumps({"healthy": not problems, "problems": problems, **asdict(cluster)}))
     else:
         _show(cluster, problems, output)
-    if problems:
-        sys.exit(UNHEALTHY)
 
 
 def _sql_memory(member: Member) -> str | None:
@@ -98,6 +128,8 @@ def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> 
         ],
     )
     output.say("")
+    for notice in cluster.notices():
+        output.say(notice)
     if cluster.network:
         output.say(f"network: {cluster.network}")
     output.say("; ".join(problems) if problems else "healthy")

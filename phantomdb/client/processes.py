@@ -94,6 +94,7 @@ class NodeProcess:
         ]
         self._process: subprocess.Popen[bytes] | None = None
         self._killer: subprocess.Popen[bytes] | None = None
+        self._is_stopping = False
 
     @property
     def pid(self) -> int:
@@ -108,15 +109,16 @@ class NodeProcess:
     @property
     def is_wanted(self) -> bool:
         """Whether it was started, and neither killed nor stopped since."""
-        return self._process is not None and self._killer is None
+        return self._process is not None and self._killer is None and not self._is_stopping
 
-    def start(self) -> None:
-        """Start the process; `wait_ready` tells when it serves."""
+    def start(self, *options: str) -> None:
+        """Start the process, this once with more options; `wait_ready` tells when it serves."""
         assert not self.is_running, f"{self.name} runs"
+        self._is_stopping = False
         self.directory.mkdir(parents=True, exist_ok=True)
         with self.log.open("ab") as log:
             self._process = subprocess.Popen(  # noqa: S603 - our own command, no shell
-                self._command,
+                [*self._command, *options],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=log,
@@ -180,6 +182,7 @@ class NodeProcess:
 
     def ask_to_stop(self) -> None:
         """Ask it to stop (SIGTERM), paused or not; `wait_stopped` waits."""
+        self._is_stopping = True
         if self.is_running:
             self._running().send_signal(signal.SIGTERM)
             self._running().send_signal(signal.SIGCONT)

@@ -7,7 +7,7 @@ version: what is missing or wrong in it is an error of its own, never a crash.
 
 import http.client
 import json
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Address
@@ -30,7 +30,7 @@ class NoSuchGroup(PhantomError):
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node, as another one sees it; `lag` is in entries, `None` where it is not known."""
+    """A node, as another one sees it; `lag` is in bytes, `None` where it is not known."""
 
     name: str
     role: str
@@ -45,10 +45,22 @@ class Member:
     #: Bytes that its statements hold, and may hold, if it has told.
     sql_held: int | None = None
     sql_limit: int | None = None
+    #: How old what it has may be, and bytes that it has applied, if it has told.
+    lag_ms: int | None = None
+    position: int | None = None
+    #: The port of its readers' door; 0 without one.
+    read_port: int = 0
+    version: str = ""
+    tags: dict[str, object] = field(default_factory=dict)
+
+    @property
+    def admin(self) -> Address:
+        """Its admin door; raises `ValueError` if it has not told where that is."""
+        return _address(self.api_url)
 
     def trouble(self) -> str:
         """Return what is wrong with it, as a sentence; empty if it runs."""
-        if self.state == "running":
+        if self.state in ("running", "streaming"):
             return ""
         if self.state == "degraded" and self.disk_free is not None:
             return f"{self.name} is degraded: {self.disk_free >> 20} MiB of its disk are free"
@@ -83,11 +95,25 @@ class ClusterView:
     members: tuple[Member, ...]
     groups: tuple[Group, ...]
     network: str = ""
+    is_paused: bool = False
+    #: A switchover to come: `at`, `from`, and perhaps `to`.
+    scheduled: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def primary(self) -> Member | None:
+        """The member that leads the system group, if one does."""
+        return next((member for member in self.members if member.role == "leader"), None)
 
     def problems(self) -> list[str]:
         """Return what keeps the cluster from being healthy, in sentences."""
         troubled = [trouble for member in self.members if (trouble := member.trouble())]
         return troubled + [f"group {g.id} has no leader" for g in self.groups if g.leader is None]
+
+    def notices(self) -> list[str]:
+        """Return what operators have set that others should know, in sentences."""
+        when = " ".join(f"{word} {value}" for word, value in self.scheduled.items())
+        paused = ["Maintenance mode: on"] if self.is_paused else []
+        return paused + ([f"Switchover scheduled {when}"] if when else [])
 
     def group(self, number: int) -> Group:
         """Return a group; raises `NoSuchGroup`."""
@@ -141,6 +167,11 @@ def ask(address: Address, timeout_s: float) -> ClusterView:
         connection.close()
     if status != http.client.OK:
         raise _not_a_node(address, f"HTTP status {status} for /cluster")
+    return read(body, address)
+
+
+def read(body: bytes, address: Address) -> ClusterView:
+    """Return what a node at `address` has said; raises `NotANode`."""
     try:
         return _view(body)
     except (ValueError, TypeError, KeyError, AttributeError) as error:
@@ -174,6 +205,11 @@ def _view(body: bytes) -> ClusterView:
             disk_free=int(disk["free"]) if (disk := m.get("disk")) else None,
             sql_held=int(sql["held"]) if (sql := m.get("sql_memory")) else None,
             sql_limit=int(sql["limit"]) if sql else None,
+            lag_ms=None if m.get("lag_ms") is None else int(m["lag_ms"]),
+            position=None if m.get("position") is None else int(m["position"]),
+            read_port=int(m.get("read_port", 0)),
+            version=str(m.get("version", "")),
+            tags=dict(m.get("tags", {})),
         )
         for m in answer["members"]
     )
@@ -188,7 +224,13 @@ def _view(body: bytes) -> ClusterView:
         )
         for g in answer["groups"]
     )
-    return ClusterView(members, groups, str(answer.get("network", "")))
+    return ClusterView(
+        members,
+        groups,
+        str(answer.get("network", "")),
+        bool(answer.get("pause")),
+        dict(answer.get("scheduled_switchover", {})),
+    )
 
 
 def _address(url: str) -> Address:

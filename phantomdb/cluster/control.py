@@ -6,11 +6,13 @@ nothing else.
 
 import logging
 
+from phantomdb.cluster.availability.roster import Roster
+from phantomdb.cluster.availability.switchover import Switcher
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.reports import Reports
 from phantomdb.core.events import ControlReceived
 from phantomdb.wire import messages
-from phantomdb.wire.messages import DiskReport, GroupReport, MalformedMessage
+from phantomdb.wire.messages import DiskReport, GroupReport, HandOver, MalformedMessage, NodeReport
 
 logger = logging.getLogger(__name__)
 
@@ -18,7 +20,9 @@ logger = logging.getLogger(__name__)
 class Control:
     """Takes messages of the control plane."""
 
-    def __init__(self, reports: Reports, disks: Disks) -> None:
+    def __init__(self, reports: Reports, disks: Disks, roster: Roster, switcher: Switcher) -> None:
+        self._roster = roster
+        self._switcher = switcher
         self._reports = reports
         self._disks = disks
 
@@ -33,6 +37,11 @@ class Control:
         match messages.decode(message):
             case GroupReport() as report:
                 self._reports.heard(report)
+                self._roster.heard_of_groups(report)
+            case NodeReport() as report:
+                self._roster.heard(peer, report)
+            case HandOver() as wish:
+                self._switcher.heard(wish)
             case DiskReport() as report:
                 self._disks.heard(peer, report)
             case _:

@@ -48,6 +48,8 @@ class _Peer:
 
     #: Where it has said that it is.
     told: Address | None = None
+    #: What its release can read, as it has said last.
+    features: int = 0
     #: The name of the link that is up.
     up: bytes | None = None
     #: Set, and replaced, whenever a link of this peer has come or gone.
@@ -115,6 +117,10 @@ class Links:
         """Peers that are linked."""
         return frozenset(number for number, peer in self._peers.items() if peer.up is not None)
 
+    def reading(self, feature: int) -> frozenset[int]:
+        """Return those of them whose release has a feature."""
+        return frozenset(it for it in self.connected if self._peers[it].features & feature)
+
     async def finish(self) -> None:
         """Send what waits for the peers, say that it is all, and wait until they have hung up.
 
@@ -178,6 +184,7 @@ class Links:
         if hello.address:
             self._peers[hello.node].told = Address.parse(hello.address)
         self._arriving[hello.link] = link
+        self._peers[hello.node].features = hello.features
         link.streams.add(hello.stream)
         if len(link.streams) == len(STREAMS):
             self._lives[hello.node] = (link.incarnation, link.life)

@@ -149,6 +149,25 @@ class FirstHeard:
 
 
 @dataclass(frozen=True, slots=True)
+class HttpRequest:
+    """A request at the admin door that is no health check; names of headers are in lower case.
+
+    `trust` is what its connection tells: `anyone` is trusted, it is `certified` as the role in
+    `said`, it is `encrypted`, or `nobody` may log in there, for the reason in `said`.
+    """
+
+    connection: int
+    whence: str
+    trust: str
+    said: str
+    method: str
+    path: str
+    query: str
+    headers: list[tuple[str, str]] = field(repr=False)
+    body: bytes = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
 class Distrusted:
     """A handshake with a node failed that this one has dialled, or that came to it."""
 
@@ -251,6 +270,7 @@ Event = (
     | ControlReceived
     | SessionWants
     | FirstHeard
+    | HttpRequest
     | Distrusted
     | LinkUp
     | LinkDown
@@ -280,6 +300,7 @@ def decode_event(told: tuple[Any, ...]) -> Event | Reply:
 _PLAIN: dict[str, type[Event | Reply]] = {
     "control": ControlReceived,
     "first": FirstHeard,
+    "http": HttpRequest,
     "distrusted": Distrusted,
     "link_up": LinkUp,
     "link_down": LinkDown,

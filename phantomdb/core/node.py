@@ -8,6 +8,7 @@ Cancelling a wait for rows forgets the answer. A write that was cancelled may st
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any, cast
 
 import cbor2
@@ -19,6 +20,7 @@ from phantomdb.base.world import World
 from phantomdb.core.answers import answers
 from phantomdb.core.reactor import Reactor
 from phantomdb.core.rows import Row, RowSpan, RowWrite
+from phantomdb.core.security import KnownRole
 from phantomdb.core.status import GroupStatus, decode_status
 
 
@@ -128,9 +130,17 @@ class Node:
         """Return the hybrid clock."""
         return self._core.hlc()
 
+    def now(self) -> datetime:
+        """Return the time of that clock, which all nodes have in common."""
+        return datetime.fromtimestamp((self.hlc() >> 16) / 1_000, UTC)
+
     def status(self) -> list[GroupStatus]:
         """Return what is known of each group."""
         return decode_status(self._core.status())
+
+    def group(self, number: int) -> GroupStatus:
+        """Return what is known of one."""
+        return next(group for group in self.status() if group.id == number)
 
     def stats(self) -> dict[str, int]:
         """Return counters and sizes by name."""
@@ -150,12 +160,12 @@ class Node:
         """Begin elections; where that is not possible, nothing happens."""
         self._core.campaign(list(groups))
 
-    async def leave(self, group: int) -> bool:
-        """Hand leadership of a group over as soon as a member misses nothing.
+    async def leave(self, group: int, heir: int = 0) -> bool:
+        """Hand leadership of a group over as soon as `heir` misses nothing; 0 is any member.
 
         Nothing is proposed in it until then. False if it is not led here, or nobody could lead it.
         """
-        return bool(await self._reactor.ask(lambda token: self._core.leave(token, group)))
+        return bool(await self._reactor.ask(lambda token: self._core.leave(token, group, heir)))
 
     # Other nodes.
 
@@ -201,6 +211,11 @@ class Node:
         """Return the schemas of temporary tables that this node knows of."""
         found = await self._reactor.ask(self._core.temporary_schemas)
         return [TemporarySchema(*fields) for fields in cbor2.loads(cast("bytes", found))]
+
+    async def role(self, name: str, whence: str) -> KnownRole:
+        """Return what this node knows of a role that somebody from there wants to be."""
+        found = await self._reactor.ask(lambda token: self._core.role(token, name, whence))
+        return KnownRole(*cast("list[Any]", found))
 
     # Sessions.
 

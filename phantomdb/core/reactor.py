@@ -25,6 +25,7 @@ from phantomdb.core.events import (
     Reply,
     decode_event,
 )
+from phantomdb.core.profile import Profile
 from phantomdb.core.replies import Replies
 from phantomdb.core.security import Security
 
@@ -72,16 +73,17 @@ class Reactor:
         slots: Slots,
         security: Security,
         *,
-        peers: Sequence[int],
-        clients: Sequence[int],
+        doors: list[list[int]],
     ) -> "Reactor":
-        """Start the thread with listening sockets, which are its own from now on."""
+        """Start the thread with listening sockets, which are its own from now on.
+
+        `doors` are those of peers, of clients, of readers and of operators.
+        """
         seed = int.from_bytes(world.random.randbytes(8), "big")
-        room = (slots.peer, slots.pg)
+        room = (slots.peer, slots.pg, slots.admin)
         with answers():
             core = _core.Reactor.start(
-                list(peers),
-                list(clients),
+                doors,
                 room,
                 limits.startup_s,
                 limits.handshake_s,
@@ -179,6 +181,18 @@ class Reactor:
     def finish_links(self) -> None:
         """Send peers what waits for them and then the end; links end when they have hung up."""
         self._core.finish_links()
+
+    # The admin door.
+
+    def respond(
+        self, connection: int, status: int, headers: Sequence[tuple[str, str]], body: bytes
+    ) -> None:
+        """Answer an `HttpRequest`; its client may have gone."""
+        self._core.respond(connection, status, list(headers), body)
+
+    def describe(self, profile: Profile) -> None:
+        """Say what health checks and sessions are told from now on."""
+        self._core.describe(cbor2.dumps(profile))
 
     # Doors of clients.
 

@@ -1,6 +1,6 @@
 """What a node asks of connections, and the certificates that they are encrypted with."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from phantomdb import _core  # noqa: TID251 - this package is its door
 from phantomdb.base.errors import UsageError
@@ -22,6 +22,21 @@ class Certified:
     name: str
     cluster: str
     ends_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class KnownRole:
+    """What the catalog says of a name; `oid` is 0 unless that is a role which may log in."""
+
+    oid: int
+    verifier: str = field(repr=False)
+    is_superuser: bool
+    #: The roles whose rights it has, itself among them.
+    acts_for: list[str]
+
+    def has_password(self, password: str) -> bool:
+        """Whether that is its password; to find out takes as long where there is no such role."""
+        return _core.is_password(self.verifier, password)
 
 
 class BadCertificates(UsageError):

@@ -36,6 +36,8 @@ class GroupStatus:
     too_far_behind: bool
     #: All replicas if this node leads; else none, for only a leader knows them.
     members: tuple[MemberStatus, ...]
+    #: Bytes of all entries that were applied.
+    position: int = 0
 
 
 def decode_status(encoded: bytes) -> list[GroupStatus]:

@@ -12,7 +12,7 @@ import psycopg
 from phantomdb.base.errors import InUse, PhantomError
 from phantomdb.base.world import Clock, Random
 from phantomdb.client.processes import Cluster
-from phantomdb.demo import flights, trouble
+from phantomdb.demo import bank, flights, trouble
 from phantomdb.demo.check import Check, Checks
 from phantomdb.demo.load import Loader, compare_counts
 from phantomdb.demo.oracle import Oracle, differences
@@ -31,13 +31,14 @@ class Plan:
     """What the demo was told; `rows_max` bounds each table, `directory` is kept if it is given."""
 
     nodes: int
-    kill_leader: bool
+    load: str
+    has_trouble: bool
     keep: bool
     directory: Path | None
     rows_max: int | None
 
     def __post_init__(self) -> None:
-        assert self.nodes > 1 or not self.kill_leader, "one node has nobody to take over"
+        assert self.nodes > 1 or not self.has_trouble, "one node has nobody to take over"
 
 
 class DemoFailed(PhantomError):
@@ -62,7 +63,7 @@ class Demo:
         """
         plan, output = self._plan, self._output
         start_ns = self._clock.monotonic_ns()
-        folder = flights.find()
+        folder = flights.find() if plan.load == "flights" else None
         with self._directory() as directory:
             cluster = Cluster(directory, nodes=plan.nodes, clock=self._clock, random=self._random)
             output.heading(f"A cluster of {plan.nodes} in {directory}")
@@ -80,7 +81,7 @@ class Demo:
                     self._keep(cluster)
         return self._checks.failed
 
-    def _run_on(self, cluster: Cluster, folder: Path) -> None:
+    def _run_on(self, cluster: Cluster, folder: Path | None) -> None:
         plan, output, checks = self._plan, self._output, self._checks
         output.table(
             ("node", "pid", "psql", "admin"),
@@ -89,12 +90,15 @@ class Demo:
                 for node in cluster.nodes
             ],
         )
+        if folder is None:
+            bank.run(cluster, checks, self._clock, self._random, fails=plan.has_trouble)
+            return
         oracle = Oracle()
         output.heading("Load: what left New York's airports in 2013")
         Loader(cluster, output, self._clock).load(folder, oracle, checks, rows_max=plan.rows_max)
         output.heading("Questions, with SQLite's answers beside")
         self._ask(cluster, oracle)
-        if plan.kill_leader:
+        if plan.has_trouble:
             output.heading("Trouble: kill -9 of the leader, in the middle of writes")
             trouble.kill_leader(cluster, output, checks, self._clock)
             wanted = [oracle.count(table) for table in flights.TABLES]

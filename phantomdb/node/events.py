@@ -5,6 +5,8 @@ Until the node's core is open, there are only those of doors.
 
 import logging
 
+from phantomdb.cluster.availability.chronicle import Chronicle
+from phantomdb.cluster.availability.roster import Roster
 from phantomdb.cluster.control import Control
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.greetings import Greetings
@@ -23,6 +25,7 @@ from phantomdb.core.events import (
     ElectionDue,
     Event,
     FirstHeard,
+    HttpRequest,
     LeaderLost,
     LinkDown,
     LinkUp,
@@ -36,11 +39,12 @@ from phantomdb.core.events import (
     SupportWithdrawn,
     TablesLeft,
 )
-from phantomdb.node.clocks import ClockLog
-from phantomdb.node.disks import DiskLog
 from phantomdb.node.doors.listening import Doors
-from phantomdb.node.statements import log_left_out, log_slow
+from phantomdb.node.logs.clocks import ClockLog
+from phantomdb.node.logs.disks import DiskLog
+from phantomdb.node.logs.statements import log_left_out, log_slow
 from phantomdb.node.stopping import Stopping
+from phantomdb.serve.admin.door import AdminDoor
 from phantomdb.session.decisions import Decisions
 
 logger = logging.getLogger(__name__)
@@ -49,7 +53,10 @@ logger = logging.getLogger(__name__)
 class DoorEvents:
     """Takes what the doors tell, in every life of a node."""
 
-    def __init__(self, doors: Doors, greetings: Greetings, stopping: Stopping) -> None:
+    def __init__(
+        self, doors: Doors, greetings: Greetings, stopping: Stopping, admin: AdminDoor
+    ) -> None:
+        self._admin = admin
         self._doors = doors
         self._greetings = greetings
         self._stopping = stopping
@@ -59,6 +66,8 @@ class DoorEvents:
         match event:
             case FirstHeard():
                 self._greetings.heard(event)
+            case HttpRequest():
+                self._admin.asked(event)
             case DoorFull() | AcceptFailed():
                 self._doors.tell(event)
             case Distrusted(address, dialled, why):
@@ -86,7 +95,11 @@ class Events:
         leftovers: Leftovers,
         disks: Disks,
         disk_log: DiskLog,
+        roster: Roster,
+        chronicle: Chronicle,
     ) -> None:
+        self._roster = roster
+        self._chronicle = chronicle
         self._doors = doors
         self._links = links
         self._decisions = decisions
@@ -104,6 +117,7 @@ class Events:
                 self._decisions.wanted(event)
             case LinkUp():
                 self._links.came(event)
+                self._roster.linked(event.peer)
             case LinkDown():
                 self._links.went(event)
             case ElectionDue(groups):
@@ -132,6 +146,7 @@ class Events:
                 )
             case BecameLeader(group, term):
                 logger.info("became_leader %s", [group, term])
+                self._chronicle.look()
             case LostLeadership(group, term, why):
                 logger.info("lost_leadership %s", [group, term, why])
             case MemberTooFarBehind(group, node, first):

@@ -5,6 +5,7 @@ from phantomdb.base.errors import (
     DiskFailed,
     DiskFull,
     InUse,
+    NotSupported,
     PhantomError,
     UsageError,
 )
@@ -18,6 +19,7 @@ EXIT_CODES: tuple[tuple[type[PhantomError], int], ...] = (
     (Corrupted, 6),
     (DiskFull, 7),
     (DiskFailed, 7),
+    (NotSupported, 9),
 )
 
 

@@ -1,23 +1,32 @@
 """What the admin door tells of this node and its cluster."""
 
+import json
 from collections.abc import Callable, Mapping
+from datetime import datetime
 
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
 from phantomdb.catalog.keys import SYSTEM_GROUP
-from phantomdb.cluster.disks import Disks, is_stalled
+from phantomdb.cluster.availability.candidates import LAG_MS_MAX
+from phantomdb.cluster.availability.configuration import Configured
+from phantomdb.cluster.availability.roster import AWAY, Roster, Seen
+from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.membership import Member, Membership
 from phantomdb.cluster.reports import Reports
 from phantomdb.core import GroupStatus, Node
+from phantomdb.core.profile import SERVER_VERSION, Other, Profile
 from phantomdb.serve.health import (
     ClusterHealth,
     DiskSizes,
     GroupHealth,
     MemberHealth,
-    Readiness,
     ReplicaHealth,
     SqlMemory,
 )
+from phantomdb.serve.metrics import exposition
+
+#: The version of Patroni whose answers these are.
+PATRONI_VERSION = "4.0.0"
 
 
 class Starting:
@@ -39,11 +48,11 @@ class Starting:
         self._network = network
         self._missing = missing
 
-    def readiness(self) -> Readiness:
-        """Say no, and for whom the formation waits, if it waits for somebody."""
+    def profile(self, phase: str) -> Profile:
+        """Say for whom the formation waits, if it waits for somebody."""
         whom = ", ".join(f"{address} ({why})" for address, why in self._missing().items())
-        why = f"waiting for {whom}" if whom else ""
-        return Readiness(ready=False, state="starting", why=why)
+        why = json.dumps(f"waiting for {whom}") if whom else ""
+        return Profile(phase, why, _described(self._name, "", {}))
 
     def metrics(self) -> tuple[bytes, str]:
         """Tell nothing: there is no core to ask."""
@@ -76,33 +85,55 @@ class NodeHealth:
         reports: Reports,
         disks: Disks,
         *,
-        connected: Callable[[], frozenset[int]],
-        metrics: Callable[[], tuple[bytes, str]],
+        roster: Roster,
+        configured: Configured,
         network: Callable[[], Network],
-        is_stopping: Callable[[], bool] = lambda: False,
     ) -> None:
         self._node = node
         self._membership = membership
         self._reports = reports
         self._disks = disks
-        self._connected = connected
-        self._metrics = metrics
+        self._roster = roster
+        self._configured = configured
         self._network = network
-        self._is_stopping = is_stopping
-        self.is_serving = False
+        self._metrics = exposition(node.stats, node.status, self.cluster)
+        self._scope = f"{node.cluster:016x}"
+        self._started: datetime | None = None
 
-    def readiness(self) -> Readiness:
-        """Whether sessions are served and every group has a leader."""
-        if self._is_stopping():
-            return Readiness(ready=False, state="stopping")
-        if not self.is_serving or not all(group.leader for group in self._node.status()):
-            return Readiness(ready=False, state="starting")
-        if waited_s := self._disks.stalled_s():
-            why = f"its disk has not answered for {waited_s:.1f} s"
-            return Readiness(ready=False, state="stalled", why=why)
-        if not self._disks.has_room():
-            return Readiness(ready=True, state="degraded", why="its disk is full")
-        return Readiness(ready=True, state="serving")
+    def profile(self, phase: str) -> Profile:
+        """Say what the reactor tells of this node beside what the core knows."""
+        own, known = self._roster.own, self._configured.known
+        assert own.report is not None, "a node has its own"
+        others = [self._other(it) for it in self._roster.members() if it.node != own.node]
+        if phase == "serving" and self._started is None:
+            self._started = self._node.now()  # Before, its clock may not know the time.
+        more: dict[str, object] = {
+            "postmaster_start_time": self._started and self._started.isoformat(" "),
+            "database_system_identifier": str(self._node.cluster),
+            "tags": _tags(own),
+        }
+        if SYSTEM_GROUP in self._node.led():
+            more["replication"] = [_replication(other) for other in others if other.is_linked]
+        elif _is_streaming(own):
+            more["replication_state"] = "streaming"
+        if own.lag is not None:
+            more["dcs_last_seen"] = round(self._node.now().timestamp() - own.lag.ms / 1_000)
+        more |= {"pause": True} if known.is_paused else {}
+        tags, settings = [*own.report.tags.items()], [*known.parameters.items()]
+        return Profile(
+            phase, "", _described(own.name, self._scope, more), tags, own.lag, others, settings
+        )
+
+    def _other(self, seen: Seen) -> Other:
+        address = self._membership.peer_address(seen.node)
+        return Other(
+            seen.node,
+            seen.name,
+            host=address.host if address else "",
+            is_linked=seen.state not in AWAY,
+            position=seen.report.position if seen.report else None,
+            lag_us=seen.lag.ms * 1_000 if seen.lag else None,
+        )
 
     def metrics(self) -> tuple[bytes, str]:
         """Text for Prometheus."""
@@ -110,43 +141,36 @@ class NodeHealth:
 
     def cluster(self) -> ClusterHealth:
         """Members with Patroni's names for things, and groups with their replicas."""
-        groups = self._node.status()
-        members = self._membership.members
-        system = next((group for group in groups if group.id == SYSTEM_GROUP), None)
-        alive = self._connected() | {self._node.id}
+        members, system = self._membership.members, self._node.group(SYSTEM_GROUP)
         return ClusterHealth(
-            tuple(self._member(m, system, alive, groups) for m in members.values()),
-            tuple(self._group(group, members) for group in groups),
-            f"{self._node.cluster:016x}",
+            tuple(self._member(members[it.node], it, system) for it in self._roster.members()),
+            tuple(self._group(group, members) for group in self._node.status()),
+            self._scope,
             self._membership.own.name,
             self._network(),
+            self._configured.known.is_paused,
+            self._configured.known.scheduled,
         )
 
-    def _member(
-        self,
-        member: Member,
-        system: GroupStatus | None,
-        alive: frozenset[int],
-        groups: list[GroupStatus],
-    ) -> MemberHealth:
+    def _member(self, member: Member, seen: Seen, system: GroupStatus) -> MemberHealth:
         address = Address.parse(member.pg) if member.pg else None
-        known = [self._reports.replicas(group) for group in groups]
-        lags = [
-            commit - applied[member.node] for commit, applied in known if member.node in applied
-        ]
-        # What its leader has not told yet is no lag of 0.
-        is_known = member.node in alive and len(lags) == len(known)
+        leads, report = member.node == system.leader, seen.report
         return MemberHealth(
             name=member.name,
-            role="leader" if system and member.node == system.leader else "replica",
-            state=self._state(member.node, alive),
+            role="leader" if leads else "replica",
+            state="streaming" if _is_streaming(seen) and not leads else seen.state,
             host=address.host if address else "",
             port=address.port if address else 0,
             api_url=f"http://{member.admin}/" if member.admin else "",
-            timeline=system.term if system else 0,
-            lag=max([0, *lags]) if is_known else None,
+            timeline=system.term,
+            lag=seen.lag.size_bytes if seen.lag else None,
             disk=self._disk(member.node),
             sql_memory=self._sql_memory(member.node),
+            lag_ms=seen.lag.ms if seen.lag else None,
+            position=report.position if report else None,
+            read_port=report.read_port if report else 0,
+            version=report.software if report else "",
+            tags=_tags(seen),
         )
 
     def _disk(self, node: int) -> DiskSizes | None:
@@ -157,16 +181,6 @@ class NodeHealth:
         told = self._disks.of(node)
         return SqlMemory(told.sql_held, told.sql_limit) if told.sql_limit else None
 
-    def _state(self, node: int, alive: frozenset[int]) -> str:
-        if node not in alive:
-            return "unreachable"
-        if node == self._node.id and self._is_stopping():
-            return "stopping"
-        disk = self._disks.of(node)
-        if is_stalled(disk):
-            return "stalled"
-        return "degraded" if disk.is_short else "running"
-
     def _group(self, group: GroupStatus, members: Mapping[int, Member]) -> GroupHealth:
         leader = members.get(group.leader)
         commit, applied = self._reports.replicas(group)
@@ -176,3 +190,28 @@ class NodeHealth:
             if node in members
         )
         return GroupHealth(group.id, leader.name if leader else None, group.term, replicas)
+
+
+def _described(name: str, scope: str, more: Mapping[str, object]) -> str:
+    """Return members of a node's JSON, each behind a comma."""
+    patroni = {"version": PATRONI_VERSION, "scope": scope, "name": name}
+    return ", " + json.dumps({"server_version": SERVER_VERSION, **more, "patroni": patroni})[1:-1]
+
+
+def _is_streaming(seen: Seen) -> bool:
+    return seen.state == "running" and seen.lag is not None and seen.lag.ms <= LAG_MS_MAX
+
+
+def _tags(seen: Seen) -> dict[str, str | bool]:
+    tags = seen.report.tags if seen.report else {}
+    return {name: {"true": True, "false": False}.get(value, value) for name, value in tags.items()}
+
+
+def _replication(other: Other) -> dict[str, object]:
+    return {
+        "application_name": other.name,
+        "client_addr": other.host,
+        "state": "catchup" if other.lag_us is None else "streaming",
+        "sync_state": "quorum",
+        "sync_priority": 1,
+    }

@@ -20,6 +20,8 @@ HOUSEKEEPING_S = 5.0
 ACQUAINT_S = 0.5
 #: Before it is tried again to write this node's own row, in seconds.
 ANNOUNCE_AGAIN_S = 1.0
+#: Between two looks at what operators have set and at what is to be written down, in seconds.
+KEEP_S = 0.5
 
 
 class Housekeeper:
@@ -33,9 +35,7 @@ class Housekeeper:
 
     async def announce(self) -> None:
         """Write this node's own row: where its doors are."""
-        announce = self._membership.announce
-        while not await self._tried("tell where this node's doors are", announce):
-            await trio.sleep(ANNOUNCE_AGAIN_S)
+        await self.see_to("tell where this node's doors are", self._membership.announce)
 
     async def run(self) -> None:
         """Learn of others, for ever."""
@@ -50,6 +50,17 @@ class Housekeeper:
             await self._tried("drop what sessions have left", self._leftovers.drop)
             with trio.move_on_after(HOUSEKEEPING_S):
                 await self._leftovers.wait()
+
+    async def keep(self, what: str, act: Callable[[], Awaitable[None]]) -> None:
+        """Do something that mostly finds nothing to do, again and again."""
+        while True:
+            await self._tried(what, act)
+            await trio.sleep(KEEP_S)
+
+    async def see_to(self, what: str, act: Callable[[], Awaitable[None]]) -> None:
+        """Do something until it has gone well."""
+        while not await self._tried(what, act):
+            await trio.sleep(ANNOUNCE_AGAIN_S)
 
     async def _tried(self, what: str, act: Callable[[], Awaitable[None]]) -> bool:
         """Do something that may fail for now; whether it went well."""

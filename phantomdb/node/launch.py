@@ -9,40 +9,31 @@ import json
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict
-from importlib.metadata import version
+from datetime import datetime
+from functools import partial
 
 import trio
 
 from phantomdb.base.settings import NodeSettings, Slots
 from phantomdb.base.world import Address, Request, World
-from phantomdb.cluster.control import Control
 from phantomdb.cluster.dialling import Dialler
-from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.formation import Self
 from phantomdb.cluster.greetings import Greetings
 from phantomdb.cluster.joining import Joining
-from phantomdb.cluster.leftovers import Leftovers
-from phantomdb.cluster.links import Links, Where
-from phantomdb.cluster.membership import Member, Membership
-from phantomdb.cluster.reports import Reports
-from phantomdb.consensus.elections import ElectionController
+from phantomdb.cluster.membership import Member
+from phantomdb.cluster.reports import REPORT_S
 from phantomdb.core import Node, Reactor
-from phantomdb.node.disks import DiskLog
 from phantomdb.node.doors.addresses import advertised, check_reachable
 from phantomdb.node.doors.certificates import Certificates
 from phantomdb.node.doors.listening import Doors, check_descriptors
-from phantomdb.node.events import DoorEvents, Events
+from phantomdb.node.events import DoorEvents
 from phantomdb.node.health import NodeHealth, Starting
-from phantomdb.node.housekeeping import Housekeeper
+from phantomdb.node.parts import Parts
 from phantomdb.node.stopping import Stopping
-from phantomdb.serve import admin, listener, metrics
-from phantomdb.serve.health import Health
-from phantomdb.session.decisions import Decisions
+from phantomdb.serve.admin.calls import Services
+from phantomdb.serve.admin.door import AdminDoor
 
 logger = logging.getLogger(__name__)
-
-#: Between two looks whether every group has a leader, in seconds.
-LEADERS_LOOK_S = 0.02
 
 
 class Launcher:
@@ -56,40 +47,54 @@ class Launcher:
         self._cores = cores
         self._descriptors = descriptors
         self._slots = Slots.of(descriptors)
-        self._stopping = Stopping(settings.limits.grace_s)
+        self._stopping = Stopping(settings.limits)
         self._joining: Joining | None = None
         self._node: Node | None = None
-        self._links: Links | None = None
-        self._health: Health
+        self._parts: Parts | None = None
+        self._is_serving = False
+        self._health: Starting | NodeHealth
         self._certificates: Certificates
+        self._reactor: Reactor
+        #: When it is to restart, if it is.
+        self.restarts_at: datetime | None = None
+        #: Whether the process is to be started anew once `run` has returned.
+        self.restarts = False
+
+    def stop(self, *, grace_s: float | None = None, restarts: bool = False) -> None:
+        """Begin to stop; who wants it stopped for good is not overruled by a restart."""
+        self.restarts = restarts and (self.restarts or not self._stopping.begun.is_set())
+        self._stopping.begin(grace_s)
+
+    def reload(self) -> None:
+        """Read again what can change while the node runs."""
+        logger.info("told to read again: certificates, and nothing else can change")
+        self._certificates.renew(self._reactor)
 
     async def run(self, say_ready: Callable[[str], None]) -> None:
-        """Run until a signal ends it; `say_ready` is called with the ready line."""
+        """Run until a signal or an operator ends it; `say_ready` is called with the ready line."""
         settings = self._settings
         check_reachable(settings)
         check_descriptors(self._descriptors)
         self._certificates = Certificates(settings)
-        doors = await Doors.open(settings, self._world)
+        doors = Doors.open(settings, self._world)
         try:
             await self._run(doors, say_ready)
         finally:
-            with trio.CancelScope(shield=True):
-                await doors.close()
+            doors.close()
 
     async def _run(self, doors: Doors, say_ready: Callable[[str], None]) -> None:
-        reactor = Reactor.start(
+        reactor = self._reactor = Reactor.start(
             self._world,
             self._settings.limits,
             self._slots,
             self._certificates.security,
-            peers=[door.detach() for door in doors.peers],
-            clients=[door.detach() for door in doors.clients],
+            doors=[[door.detach() for door in kind] for kind in doors.by_kind],
         )
         try:
             with self._world.on_terminate() as terminated, self._world.on_request() as asked:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._stop_on, terminated, reactor, nursery.cancel_scope)
-                    nursery.start_soon(self._heed, asked, reactor)
+                    nursery.start_soon(self._heed, asked)
                     nursery.start_soon(self._certificates.watch, reactor)
                     await self._start(nursery, doors, reactor, say_ready)
         finally:
@@ -114,56 +119,31 @@ class Launcher:
             own.name, own.pg, own.admin, settings.network, missing=lambda: joining.missing
         )
         greetings = Greetings(reactor, joining.answer)
-        door_events = DoorEvents(doors, greetings, self._stopping)
+        admin = AdminDoor(reactor, nursery, lambda: self._health)
+        door_events = DoorEvents(doors, greetings, self._stopping, admin)
         reactor.on_event = door_events.take
         nursery.start_soon(reactor.run)
-        nursery.start_soon(self._serve_operators, doors)
+        nursery.start_soon(self._keep_telling)
 
         node = await joining.join(own)
         name, _ = node.members[node.id]
         self._certificates.check_member(name)
-        membership = Membership(node, own)
-        where = Where(own.peer, membership.peer_address, settings.join)
-        software = version("phantomdb")
-        links = Links(node, reactor, dialler, world.random, settings.limits, software, where=where)
-        self._node, self._links = node, links
-        disks = Disks(node)
-        reports = Reports(node, disks)
-        elections = self._elections(node, disks)
-        health = self._health = NodeHealth(
-            node,
-            membership,
-            reports,
-            disks,
-            connected=lambda: links.connected,
-            metrics=metrics.exposition(node.stats, node.status),
-            is_stopping=self._stopping.begun.is_set,
-            network=lambda: elections.network,
+        self._node = node
+        read_port = doors.readers[0].address.port if doors.readers else 0
+        parts = self._parts = Parts(
+            node, reactor, world, settings, own=own, read_port=read_port, stopping=self._stopping
         )
-        disk_log = DiskLog(disks)
-        leftovers = Leftovers(node, lambda: links.connected)
-        reactor.on_event = Events(
-            door_events,
-            links,
-            Decisions(node, nursery),
-            elections,
-            Control(reports, disks),
-            leftovers=leftovers,
-            disks=disks,
-            disk_log=disk_log,
-        ).take
-        nursery.start_soon(elections.run)
-        self._link(nursery, node, links, greetings)
-        await _wait_for_leaders(node)
-        house = Housekeeper(membership, leftovers)
-        nursery.start_soon(house.announce)
-        nursery.start_soon(house.run)
-        nursery.start_soon(house.clear)
-        nursery.start_soon(disk_log.run)
-        nursery.start_soon(reports.run, lambda: links.connected)
+        self._health = parts.health
+        admin.services = Services(node, parts.configured, parts.switcher, self, world.random)
+        reactor.on_event = parts.events(door_events, nursery).take
+        greetings.open_links(parts.links)
+        await parts.start(nursery)
+        if self._stopping.begun.is_set():
+            return
+        self._is_serving = True
+        self._tell()
         reactor.open_clients()
-        health.is_serving = True
-        self._say(membership.own, say_ready)
+        self._say(parts.membership.own, say_ready)
 
     def _own(self, doors: Doors) -> Self:
         """Return what others are told of this node."""
@@ -194,44 +174,38 @@ class Launcher:
             network=settings.network,
         )
 
-    def _elections(self, node: Node, disks: Disks) -> ElectionController:
-        return ElectionController(
-            self._world,
-            node.id,
-            sorted(node.members),
-            node.campaign,
-            lambda: disks.is_fit() and not self._stopping.begun.is_set(),
-            network=self._settings.network,
-        )
+    async def _keep_telling(self) -> None:
+        while True:
+            self._tell()
+            await trio.sleep(REPORT_S)
 
-    def _link(self, nursery: trio.Nursery, node: Node, links: Links, greetings: Greetings) -> None:
-        greetings.open_links(links)
-        for number in node.members:
-            if number != node.id:
-                nursery.start_soon(links.keep, number)
-
-    async def _serve_operators(self, doors: Doors) -> None:
-        """Serve the admin door to the end."""
-        operators = admin.sessions(lambda: self._health, self._settings.limits)
-        never = trio.Event()
-        slots = self._slots.admin
-        await listener.serve(doors.admin, operators, never, slots=slots, grace_s=0.0)
+    def _tell(self) -> None:
+        """Tell the reactor and the other nodes what this one is now."""
+        phase = "serving" if self._is_serving else "starting"
+        phase = "stopping" if self._stopping.begun.is_set() else phase
+        if parts := self._parts:
+            parts.roster.tell(phase)
+            parts.chronicle.look()
+            self._stopping.watch(parts.node)
+            is_due = self.restarts_at is not None and self.restarts_at <= parts.node.now()
+            if is_due and phase == "serving" and not parts.configured.known.is_paused:
+                self.stop(restarts=True)
+        self._reactor.describe(self._health.profile(phase))
 
     def _say(self, own: Member, say_ready: Callable[[str], None]) -> None:
+        sessions = self._slots.sessions(self._settings.limits)
+        logger.info("serving at most %d sessions", sessions)
         ready = {"node": own.name, "pg": own.pg, "peer": own.peer, "admin": own.admin}
         try:
             say_ready(json.dumps(ready))
         except OSError as error:
             logger.warning("nobody could be told on stdout: %s", error.strerror)
-        sessions = self._slots.sessions(self._settings.limits)
-        logger.info("serving at most %d sessions", sessions)
 
-    async def _heed(self, asked: Callable[[], Awaitable[Request]], reactor: Reactor) -> None:
+    async def _heed(self, asked: Callable[[], Awaitable[Request]]) -> None:
         """Do what an operator asks by a signal, for ever."""
         while True:
             if await asked() is Request.RELOAD:
-                logger.info("told to read again: certificates, and nothing else can change")
-                self._certificates.renew(reactor)
+                self.reload()
             elif self._node is None:
                 missing = self._joining.missing if self._joining else {}
                 logger.info("told to report: not formed yet; missing %s", missing)
@@ -246,13 +220,17 @@ class Launcher:
         reactor: Reactor,
         scope: trio.CancelScope,
     ) -> None:
-        await terminated()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._hear_of_end, terminated)
+            await self._stopping.begun.wait()
+            nursery.cancel_scope.cancel()
         logger.info("told to stop")
-        await self._stopping.run(reactor, self._node, self._links, skip=terminated)
+        self._tell()
+        links = self._parts.links if self._parts else None
+        skip = partial(self._hear_of_end, terminated)
+        await self._stopping.run(reactor, self._node, links, skip=skip)
         scope.cancel()
 
-
-async def _wait_for_leaders(node: Node) -> None:
-    """Wait until every group has a leader: before that no statement can be answered."""
-    while not all(group.leader for group in node.status()):
-        await trio.sleep(LEADERS_LOOK_S)
+    async def _hear_of_end(self, terminated: Callable[[], Awaitable[None]]) -> None:
+        await terminated()
+        self.stop()

@@ -4,6 +4,9 @@ Stopping is no crash: the groups that this node leads are handed over first, so 
 one vote and not for a silence; the statements that run here are answered, whoever's they are; then
 the links close, with everything sent that was said. All of it has the grace; a second signal skips
 what is left of it.
+
+A node that balancers have lately sent clients to says no to them first, and keeps its doors open
+for a *notice*: so nobody is sent to a door that is closed.
 """
 
 import logging
@@ -12,6 +15,7 @@ from collections.abc import Awaitable, Callable
 
 import trio
 
+from phantomdb.base.settings import Limits
 from phantomdb.cluster.links import Links
 from phantomdb.core import Node, Reactor
 
@@ -26,13 +30,20 @@ LOOK_AGAIN_S = 0.01
 FINISH_S = 0.5
 #: What the last sync has at least, in seconds, when serving has used up the grace.
 CLOSE_S = 1.0
+#: A balancer that has not asked for so long is none, in seconds.
+WATCHED_S = 10.0
 
 
 class Stopping:
     """Whether a node stops, how long it may take, and how it goes."""
 
-    def __init__(self, grace_s: float) -> None:
-        self._grace_s = grace_s
+    def __init__(self, limits: Limits) -> None:
+        self._grace_s = limits.grace_s
+        self._notice_s = limits.notice_s
+        #: How often balancers were told to send clients, and when that was seen to grow.
+        self._invitations, self._invited_at = 0, -math.inf
+        #: Gives the member that groups should go to; 0 is any.
+        self.heir: Callable[[], int] = lambda: 0
         #: Set once the node stops: nobody new is served.
         self.begun = trio.Event()
         #: Set once the doors of clients are closed and none is left.
@@ -40,10 +51,21 @@ class Stopping:
         #: When a node that stops should be gone; never while it does not.
         self._end_of_grace = math.inf
 
+    def begin(self, grace_s: float | None) -> None:
+        """Stop, with another grace if one is given; one of 0 has no notice either."""
+        if grace_s is not None and not self.begun.is_set():
+            self._grace_s, self._notice_s = grace_s, min(grace_s, self._notice_s)
+        self.begun.set()
+
+    def watch(self, node: Node) -> None:
+        """Look whether balancers ask."""
+        if (invitations := node.stats()["invitations"]) != self._invitations:
+            self._invitations, self._invited_at = invitations, trio.current_time()
+
     def patience_s(self) -> float:
         """Return how long the last sync may take: what is left of the grace, or a little."""
         left_s = self._end_of_grace - trio.current_time()
-        return min(self._grace_s, max(CLOSE_S, left_s))
+        return max(CLOSE_S, min(self._grace_s, left_s))
 
     async def run(
         self,
@@ -54,14 +76,18 @@ class Stopping:
         skip: Callable[[], Awaitable[None]],
     ) -> None:
         """Stop what there is in order, for as long as the grace lasts and `skip` has not come."""
-        self.begun.set()
-        self._end_of_grace = trio.current_time() + self._grace_s
-        reactor.drain(self._grace_s)
+        now = trio.current_time()
+        notice_s = self._notice_s if now < self._invited_at + WATCHED_S else 0.0
+        self._end_of_grace = now + notice_s + max(self._grace_s, HAND_OVER_S)
         async with trio.open_nursery() as nursery:
             nursery.cancel_scope.deadline = self._end_of_grace
             nursery.start_soon(_cancel_on, skip, nursery.cancel_scope)
+            if node is not None and notice_s:
+                with trio.move_on_after(notice_s):
+                    await _keep_handing_over(node, self.heir)
+            reactor.drain(self._grace_s)
             if node is not None and links is not None:
-                await _stop_in_order(node, links, self.clients_gone)
+                await _stop_in_order(node, links, self.clients_gone, self.heir)
             nursery.cancel_scope.cancel()
 
 
@@ -70,13 +96,15 @@ async def _cancel_on(skip: Callable[[], Awaitable[None]], scope: trio.CancelScop
     scope.cancel()
 
 
-async def _stop_in_order(node: Node, links: Links, clients_gone: trio.Event) -> None:
+async def _stop_in_order(
+    node: Node, links: Links, clients_gone: trio.Event, heir: Callable[[], int]
+) -> None:
     """Hand over, let everything be answered, hang up; cancelled, it stops where it stands."""
     with trio.move_on_after(HAND_OVER_S):
-        await _hand_over(node)
+        await _hand_over(node, heir)
     async with trio.open_nursery() as nursery:
         # What comes back to this node meanwhile, nobody else can lead now.
-        nursery.start_soon(_keep_handing_over, node)
+        nursery.start_soon(_keep_handing_over, node, heir)
         await clients_gone.wait()
         while await _serves(node):
             await trio.sleep(LOOK_AGAIN_S)
@@ -91,20 +119,20 @@ async def _serves(node: Node) -> bool:
     return node.stats()["requests"] > 0
 
 
-async def _leave_all(node: Node) -> bool:
+async def _leave_all(node: Node, heir: int) -> bool:
     """Leave every group that is led here; whether some could be led by another node."""
     await node.look()
-    return any([await node.leave(group) for group in node.led()])  # All of them are asked.
+    return any([await node.leave(it, heir) or await node.leave(it) for it in node.led()])
 
 
-async def _hand_over(node: Node) -> None:
+async def _hand_over(node: Node, heir: Callable[[], int]) -> None:
     """Return once no group is led here that another node could lead."""
-    while await _leave_all(node):
+    while await _leave_all(node, heir()):
         await trio.sleep(LOOK_AGAIN_S)
     logger.info("leads no group that another node could lead")
 
 
-async def _keep_handing_over(node: Node) -> None:
+async def _keep_handing_over(node: Node, heir: Callable[[], int]) -> None:
     while True:
-        await _leave_all(node)
+        await _leave_all(node, heir())
         await trio.sleep(LOOK_AGAIN_S)

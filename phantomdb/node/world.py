@@ -8,14 +8,15 @@ import re
 import resource
 import signal
 import socket
+import sys
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Self
+from typing import NoReturn, Self
 
 import trio
 
-from phantomdb.base.world import Address, Door, Listener, Request, Stream
+from phantomdb.base.world import Address, Door, Request
 
 #: Connections that may wait for `accept`.
 _BACKLOG = 1024
@@ -56,27 +57,9 @@ class RealClock:
         """Return nanoseconds since an arbitrary start."""
         return time.monotonic_ns()
 
-
-class RealListener:
-    """A listening socket whose connections are served here."""
-
-    def __init__(self, listening: socket.socket) -> None:
-        host, port = listening.getsockname()[:2]
-        self._address = Address(host, port)
-        self._listener = trio.SocketListener(trio.socket.from_stdlib_socket(listening))
-
-    @property
-    def address(self) -> Address:
-        """Where it listens."""
-        return self._address
-
-    async def accept(self) -> Stream:
-        """Return the next connection."""
-        return await self._listener.accept()
-
-    async def aclose(self) -> None:
-        """Close it."""
-        await self._listener.aclose()
+    def sleep(self, seconds: float) -> None:
+        """Let time pass, in a program that is no node."""
+        time.sleep(seconds)
 
 
 class RealDoor:
@@ -114,10 +97,6 @@ class RealDoor:
 
 class RealNetwork:
     """TCP, and sockets of the file system."""
-
-    async def listen(self, address: Address) -> Listener:
-        """Listen; raises `OSError` if the address is in use or not ours."""
-        return RealListener(_listening(address))
 
     def bind(self, address: Address) -> Door:
         """Listen for another; raises `OSError` if the address is in use or not ours."""
@@ -292,11 +271,22 @@ class RealWorld:
         os.close(descriptor)
 
     @staticmethod
-    def say(line: str) -> None:
-        """Write a line to stdout at once, past buffers; raises `OSError`."""
+    def say(line: str, descriptor: int = 1) -> None:
+        """Write the ready line at once, past buffers, and tell systemd if that waits for it.
+
+        Raises `OSError`.
+        """
+        if waiting := os.environ.get("NOTIFY_SOCKET"):
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as telling:
+                telling.sendto(b"READY=1", socket.MSG_DONTWAIT, re.sub("^@", "\0", waiting))
         data = line.encode() + b"\n"
         while data:
-            data = data[os.write(1, data) :]
+            data = data[os.write(descriptor, data) :]
+
+    @staticmethod
+    def start_anew() -> NoReturn:
+        """Become the program that this process was started as, of whatever is installed now."""
+        os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606 - our own
 
     @staticmethod
     def descriptors() -> int:

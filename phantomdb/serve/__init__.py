@@ -1,1 +1,1 @@
-"""The admin door: HTTP for operators, on trio. Clients and peers are the reactor's."""
+"""What the admin door leaves to Python: all but health checks. Sockets are the reactor's."""

@@ -1,19 +1,9 @@
 """What a node tells of itself and of its cluster, whoever asks by whatever door."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from phantomdb.base.settings import Network
-
-
-@dataclass(frozen=True, slots=True)
-class Readiness:
-    """Whether statements should be sent here, and what keeps the node from serving everything."""
-
-    ready: bool
-    state: str
-    #: Empty if everything is served, or if that is not known.
-    why: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,10 +36,18 @@ class MemberHealth:
     api_url: str
     #: The term of the system group.
     timeline: int
-    #: Entries that it misses of the group where it misses most; `None` if nobody has told.
+    #: Bytes of entries that it misses; `None` if nobody has told.
     lag: int | None
     disk: DiskSizes | None
     sql_memory: SqlMemory | None
+    #: How old what it has may be.
+    lag_ms: int | None = None
+    #: Bytes of entries that it has applied.
+    position: int | None = None
+    #: That of its readers' door; 0 without one.
+    read_port: int = 0
+    version: str = ""
+    tags: dict[str, str | bool] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,17 +78,15 @@ class ClusterHealth:
 
     members: tuple[MemberHealth, ...]
     groups: tuple[GroupHealth, ...]
-    cluster: str
+    scope: str
     answered_by: str
     network: Network
+    pause: bool = False
+    scheduled_switchover: dict[str, str] = field(default_factory=dict)
 
 
 class Health(Protocol):
     """What doors ask."""
-
-    def readiness(self) -> Readiness:
-        """Whether sessions are served and every group has a leader."""
-        ...
 
     def cluster(self) -> ClusterHealth:
         """Members and groups."""

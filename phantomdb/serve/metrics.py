@@ -1,5 +1,6 @@
 """Counters and sizes of the core as Prometheus text: the one file that sees prometheus-client."""
 
+import math
 from collections.abc import Callable, Iterator, Sequence
 
 from prometheus_client import CollectorRegistry
@@ -7,6 +8,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 
 from phantomdb.core import GroupStatus
+from phantomdb.core.profile import SERVER_VERSION
+from phantomdb.serve.health import ClusterHealth
 
 _GAUGES = {
     "table_bytes": "Bytes of all tables.",
@@ -61,8 +64,12 @@ _ELECTIONS = "elections_by_"
 
 class _Collector:
     def __init__(
-        self, stats: Callable[[], dict[str, int]], groups: Callable[[], Sequence[GroupStatus]]
+        self,
+        stats: Callable[[], dict[str, int]],
+        groups: Callable[[], Sequence[GroupStatus]],
+        cluster: Callable[[], ClusterHealth],
     ) -> None:
+        self._cluster = cluster
         self._stats = stats
         self._groups = groups
 
@@ -83,6 +90,7 @@ class _Collector:
         yield self._of_groups("commit", help_, lambda group: group.commit)
         help_ = "Applied index of the group's replica here."
         yield self._of_groups("applied", help_, lambda group: group.applied)
+        yield from _of_cluster(self._cluster())
 
     def _of_groups(
         self, name: str, help_: str, value: Callable[[GroupStatus], int]
@@ -91,6 +99,48 @@ class _Collector:
         for group in self._groups():
             family.add_metric([str(group.id)], value(group))
         return family
+
+
+def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
+    """Give this node's place in its cluster, also by the names that dashboards of Patroni have."""
+    own = next(member for member in cluster.members if member.name == cluster.answered_by)
+    leads, position = own.role == "leader", own.position or 0
+    has_leader = any(member.role == "leader" for member in cluster.members)
+    unled = sum(group.leader is None for group in cluster.groups)
+    unwell = sum(member.state not in ("running", "streaming") for member in cluster.members)
+    lag_s = None if own.lag_ms is None else own.lag_ms / 1_000
+    for name, label, text in (
+        ("build_info", "version", own.version),
+        ("node_state", "state", own.state),
+    ):
+        family = GaugeMetricFamily(
+            f"phantomdb_{name}", f"1, with the node's {label}.", labels=[label]
+        )
+        family.add_metric([text], 1)
+        yield family
+    for name, help_, value in (
+        ("phantomdb_lag_bytes", "Bytes of entries that this node misses.", own.lag),
+        ("phantomdb_lag_seconds", "How old what this node has may be.", lag_s),
+        ("phantomdb_raft_unavailable_groups", "Groups of which no leader is known.", unled),
+        ("phantomdb_members_unwell", "Members that are away or in trouble.", unwell),
+        ("patroni_primary", "1 where the system group is led.", leads),
+        ("patroni_replica", "1 on the others.", not leads),
+        (
+            "patroni_postgres_running",
+            "1 while it serves.",
+            own.state not in ("starting", "stopping"),
+        ),
+        ("patroni_postgres_streaming", "1 on a replica that is well.", own.state == "streaming"),
+        ("patroni_postgres_server_version", "As server_version_num.", SERVER_VERSION),
+        ("patroni_postgres_timeline", "The term of the system group.", own.timeline),
+        ("patroni_xlog_location", "Bytes applied by the primary.", position * leads),
+        ("patroni_xlog_replayed_location", "Bytes applied by a replica.", position * (not leads)),
+        ("patroni_cluster_unlocked", "1 while no primary is known.", not has_leader),
+        ("patroni_is_paused", "1 during maintenance.", cluster.pause),
+    ):
+        family = GaugeMetricFamily(name, help_, labels=["scope", "name"])
+        family.add_metric([cluster.scope, own.name], math.nan if value is None else value)
+        yield family
 
 
 def _by(
@@ -105,11 +155,13 @@ def _by(
 
 
 def exposition(
-    stats: Callable[[], dict[str, int]], groups: Callable[[], Sequence[GroupStatus]]
+    stats: Callable[[], dict[str, int]],
+    groups: Callable[[], Sequence[GroupStatus]],
+    cluster: Callable[[], ClusterHealth],
 ) -> Callable[[], tuple[bytes, str]]:
     """Return what makes the text of `/metrics` and its content type."""
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(_Collector(stats, groups))
+    registry.register(_Collector(stats, groups, cluster))
 
     def make() -> tuple[bytes, str]:
         return generate_latest(registry), CONTENT_TYPE_LATEST

@@ -268,3 +268,40 @@ class DiskReport(Message):
     pending_ms: int = 0
     sql_held: int = 0
     sql_limit: int = 0
+
+
+#: The feature of releases that read the messages below (`FEATURES` in `rust_core/node/src/lib.rs`).
+AVAILABILITY = 4_096
+
+
+@message(tag=10)
+class NodeReport(Message):
+    """What a node says of itself: `starting`, `serving` or `stopping`, and how far it has come.
+
+    `position` is in bytes of entries that it has applied. Its lag means nothing until it
+    `has_caught_up` once. `read_port` is that of its readers' door, or 0.
+    """
+
+    phase: str
+    software: str
+    position: int
+    has_caught_up: bool
+    lag_bytes: int
+    lag_ms: int
+    read_port: int
+    tags: dict[str, str]
+
+    def __post_init__(self) -> None:
+        """Refuse what could not be shown."""
+        _check_texts([text for pair in dict(self.tags).items() for text in pair])
+        if self.position > _NUMBER_MAX >> 1 or self.lag_ms > _NUMBER_MAX >> 11:
+            raise ValueError("a position and a lag in microseconds have 63 bits")
+
+
+@message(tag=11)
+class HandOver(Message):
+    """Ask the leader of a group in this term to leave it to `heir`. It may come twice, or late."""
+
+    group: int
+    term: int
+    heir: int

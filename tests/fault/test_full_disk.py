@@ -10,6 +10,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
+from kit.availability import wait_decided
 from kit.cluster import (
     LOOK_S,
     ROWS_GROUP,
@@ -49,7 +50,8 @@ def disks_and_cluster(directory: Path) -> Iterator[tuple[dict[str, SmallDisk], C
 def is_called(node: NodeProcess, state: str, asked: NodeProcess) -> bool:
     """Whether a node that is asked says so of a node."""
     members = view.ask(asked.admin, LOOK_S).members
-    return next(member.state for member in members if member.name == node.name) == state
+    called = next(member.state for member in members if member.name == node.name)
+    return called == state or (called, state) == ("streaming", "running")
 
 
 def wait_for_state(cluster: Cluster, node: NodeProcess, state: str) -> None:
@@ -110,6 +112,7 @@ def test_a_leader_with_a_full_disk_hands_over_and_writes_go_on(tmp_path: Path) -
             assert metric(full, "phantomdb_disk_short") == 1
             assert metric(full, "phantomdb_disk_free_bytes") <= SHORT
             assert view.is_ready(full.admin, LOOK_S), "a degraded node serves"
+            wait_decided(full, f"{full.name} is degraded", "its disk is full")
             disks[full.name].empty()
             wait_for_state(cluster, full, "running")
             ledger.wait_for(200, through=cluster.nodes)

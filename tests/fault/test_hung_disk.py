@@ -12,6 +12,7 @@ from typing import Any
 
 import psycopg
 import pytest
+from kit.availability import status, wait_decided
 from kit.cluster import (
     LOOK_S,
     ROWS_GROUP,
@@ -74,6 +75,8 @@ def test_a_node_whose_disk_hangs_is_not_ready_and_says_so(tmp_path: Path) -> Non
             assert leader_of(cluster, group, without=[leader]) in others
         with session(others[1]) as db:
             db.execute("INSERT INTO rows VALUES (4)")
+        wait_decided(seen_by, f"{leader.name} is stalled", "its disk does not answer")
+        assert {status(leader, path) for path in ("/primary", "/replica", "/writable")} == {503}
 
         trouble.slow_syncs([leader.name], ms=0)
         wait_ready(leader)

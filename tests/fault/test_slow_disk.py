@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from kit.availability import wait_status
 from kit.cluster import (
     LOOK_S,
     ROWS_GROUP,
@@ -97,6 +98,7 @@ def test_where_every_sync_takes_half_a_second_the_leaders_stay_and_writes_go_on(
         with clients(cluster.nodes) as written:
             cluster.watch(SLOW_S)
             told = list(written)
+            wait_status(leader_of(cluster, SYSTEM_GROUP), "/primary", 200)
         assert terms(cluster.nodes[0]) == before
         # A write waits for the sync that is under way and for its own.
         assert min(told) >= SLOW_S * 1_000 / (2 * SLOW_MS), told

@@ -69,7 +69,7 @@ REQUESTS: dict[str, tuple[bytes, list[int]]] = {
         + b"helloGET /liveness HTTP/1.1"
         + HOST
         + END,
-        [200],
+        [200, 200],
     ),
     "a body in pieces": (
         b"PUT /x HTTP/1.1"
@@ -79,24 +79,24 @@ REQUESTS: dict[str, tuple[bytes, list[int]]] = {
         + b"1\r\na\r\n" * 5_000
         + b"0"
         + END,
-        [405],
+        [411],
     ),
     "a body that never comes": (
         b"POST /x HTTP/1.1" + HOST + b"\r\nContent-Length: 99999999999" + END,
-        [405],
+        [413],
     ),
     "leave to send is asked for": (
         b"PUT /x HTTP/1.1" + HOST + b"\r\nContent-Length: 5\r\nExpect: 100-continue" + END,
-        [405],
+        [100, 400],
     ),
     "two lengths": (
         b"GET / HTTP/1.1" + HOST + b"\r\nContent-Length: 1\r\nContent-Length: 2" + END,
         [400],
     ),
     "a head of a megabyte": (b"GET / HTTP/1.1" + HOST + b"\r\nx: " + b"y" * (1 << 20), [431]),
-    "a thousand headers": (b"GET / HTTP/1.1" + HOST + b"\r\na: b" * 1_000 + END, [404]),
+    "a thousand headers": (b"GET / HTTP/1.1" + HOST + b"\r\na: b" * 1_000 + END, [431]),
     "bytes that are no text": (b"GET /\xff\xfe HTTP/1.1" + HOST + END, [400]),
-    "another protocol": (b"PRI * HTTP/2.0\r\n\r\nSM" + END, [405, 400]),
+    "another protocol": (b"PRI * HTTP/2.0\r\n\r\nSM" + END, [400]),
     "half a request": (b"GET /live", [400]),
 }
 

@@ -68,7 +68,7 @@ def linked(nodes: list[NodeProcess], peer: NodeProcess) -> bool:
     """Whether all of these have a link with a node."""
     for node in nodes:
         members = view.ask(node.admin, LOOK_S).members
-        if all((member.name, member.state) != (peer.name, "running") for member in members):
+        if all(member.name != peer.name or member.trouble() for member in members):
             return False
     return True
 

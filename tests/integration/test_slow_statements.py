@@ -32,7 +32,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
 def slow_lines(path: Path) -> list[dict[str, Any]]:
     """Return what the log says of statements."""
     lines = [json.loads(line) for line in path.read_text().splitlines() if line.startswith("{")]
-    return [line for line in lines if line.get("logger") == "phantomdb.node.statements"]
+    return [line for line in lines if line.get("logger") == "phantomdb.node.logs.statements"]
 
 
 def told_of(path: Path) -> list[dict[str, Any]]:

@@ -50,6 +50,15 @@ class FarPlace:
     name: str
     host: str
 
+    @contextmanager
+    def cut_from(self, others: Sequence["FarPlace"]) -> Iterator[None]:
+        """Let nothing of it reach these meanwhile, and tell nobody."""
+        for other in others:
+            _ip("-n", self.name, "route", "add", "blackhole", other.host)
+        yield
+        for other in others:
+            _ip("-n", self.name, "route", "del", "blackhole", other.host)
+
     def command(self, *words: str) -> list[str]:
         """Return a command that runs there."""
         return ["ip", "netns", "exec", self.name, *words]

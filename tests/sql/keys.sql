@@ -80,7 +80,7 @@ SELECT x, k.tableoid::regclass::text FROM inside LEFT JOIN keyless k ON a = x OR
 
 SELECT tableoid FROM inside, keyless
 
-SELECT pg_is_in_recovery(), current_schemas(false), current_schemas(true)
+SELECT current_schemas(false), current_schemas(true)
 
 SELECT acldefault('r', 10)::text, acldefault('f', 10)::text, acldefault('c', 10)::text
 

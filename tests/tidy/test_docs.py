@@ -3,6 +3,8 @@
 import ast
 import inspect
 import re
+import subprocess
+import sys
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import fields
@@ -14,10 +16,13 @@ from kit.status import a_group
 
 from phantomdb.base import settings
 from phantomdb.base.errors import Refused
-from phantomdb.base.settings import Limits
+from phantomdb.base.settings import Limits, Network
+from phantomdb.base.world import Address
 from phantomdb.cli import main
 from phantomdb.node.exits import EXIT_CODES, exit_code
-from phantomdb.serve import admin, metrics
+from phantomdb.node.health import Starting
+from phantomdb.serve import metrics
+from phantomdb.serve.admin import door, patroni
 
 ROOT = Path(__file__).parents[2]
 CONTEXT = click.Context(main)
@@ -49,6 +54,7 @@ def test_a_verb_and_its_options_say_what_they_do(verb: str) -> None:
 def test_a_verb_is_in_the_readme_and_in_the_first_help(verb: str) -> None:
     readme = (ROOT / "README.md").read_text()
     assert f"phantomdb {verb}" in readme or f"ci/{verb}" in readme
+    assert in_operate(f"phantomdb {verb}")
     assert f"phantomdb {verb}" in (main.help or "")
 
 
@@ -92,8 +98,9 @@ def test_each_metric_is_described() -> None:
 
 
 def in_operate(text: str) -> bool:
-    """Whether the operator's page has a text."""
-    return text in (ROOT / "docs" / "operate.md").read_text()
+    """Whether the operator's pages have a text."""
+    pages = [ROOT / "docs" / "operate.md", *(ROOT / "docs" / "operate").glob("*.md")]
+    return any(text in page.read_text() for page in pages)
 
 
 def test_each_option_of_start_is_in_the_operators_page() -> None:
@@ -109,13 +116,25 @@ def test_each_exit_code_of_start_is_in_the_operators_page() -> None:
 
 def test_each_metric_is_in_the_operators_page() -> None:
     group = a_group(1, leader=1)
-    shown, _ = metrics.exposition(lambda: defaultdict(int), lambda: [group])()
+    health = Starting("n1", Address("h", 1), Address("h", 2), Network.LAN, missing=dict)
+    shown, _ = metrics.exposition(lambda: defaultdict(int), lambda: [group], health.cluster)()
     names = re.findall(r"^(\w+)(?:\{.*\})? ", shown.decode(), re.MULTILINE)
     assert len(names) >= len(metrics._GAUGES | metrics._COUNTERS) + 3
     assert not [name for name in names if not in_operate(f"| `{name}` |")]
 
 
 def test_each_path_of_the_admin_door_is_in_the_operators_page() -> None:
-    paths = set(re.findall(r'"(/[a-z]+)"', inspect.getsource(admin)))
+    paths = {*patroni.VIEWS, *(path for _, path in door.ROUTES)}
     assert paths
     assert not [path for path in sorted(paths) if not in_operate(f"| `{path}` |")]
+
+
+def test_alert_rules_are_right_and_name_metrics_and_runbooks_that_exist() -> None:
+    rules = ROOT / "docs" / "operate" / "alerts.yml"
+    subprocess.run(
+        [Path(sys.executable).with_name("promtool"), "check", "rules", rules], check=True
+    )
+    for name in re.findall(r"(?:phantomdb|patroni)_\w+", rules.read_text()):
+        assert in_operate(f"| `{name}` |")
+    for anchor in re.findall(r"runbooks.md#(.+)", rules.read_text()):
+        assert in_operate(f"\n## {anchor.replace('-', ' ').capitalize()}\n")

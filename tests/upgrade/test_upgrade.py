@@ -26,7 +26,7 @@ BYTES_MAX = 256 << 10
 
 Row = tuple[Any, ...]
 #: Messages that release 0.1 did not have.
-NEWER = {messages.DiskReport}
+NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver}
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7
 #: Infinite dates are more than Python's own can say: the last two columns are read as text too.

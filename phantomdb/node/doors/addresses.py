@@ -33,17 +33,13 @@ def check_reachable(settings: NodeSettings) -> None:
     """Refuse addresses that others reach where nobody could tell who they are."""
     if settings.is_insecure:
         return
-    for address in (*settings.listen_pg, *settings.listen_peer):
+    readers = [settings.listen_pg_read] if settings.listen_pg_read else []
+    for address in (*settings.listen_pg, *readers, *settings.listen_peer, settings.listen_admin):
         if not is_loopback(address.host) and settings.certs is None:
             raise UsageError(
                 f"{address} is not a loopback address",
                 hint="Others reach it: give --certs (see `phantomdb cert`), or --insecure.",
             )
-    if not is_loopback(settings.listen_admin.host):
-        raise UsageError(
-            f"{settings.listen_admin} is not a loopback address",
-            hint="HTTP is not encrypted yet: leave --listen-admin on loopback, or say --insecure.",
-        )
 
 
 def advertised(

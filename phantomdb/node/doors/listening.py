@@ -1,7 +1,7 @@
 """The addresses that a node listens on, for peers, for SQL clients and for operators.
 
-All are opened before anything is touched, so that a port in use is told first. Those of peers and
-clients are the reactor's to serve, which numbers them in their order, peers first.
+All are opened before anything is touched, so that a port in use is told first. They are the
+reactor's to serve, which numbers them in their order.
 """
 
 import errno
@@ -9,12 +9,13 @@ import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from typing import Self
 
 from phantomdb.base.errors import InUse, UsageError
 from phantomdb.base.settings import NodeSettings, Slots
-from phantomdb.base.world import Address, Door, Listener, World
+from phantomdb.base.world import Address, Door, World
 from phantomdb.core.events import AcceptFailed, DoorFull
 
 logger = logging.getLogger(__name__)
@@ -30,10 +31,16 @@ class Doors:
 
     peers: tuple[Door, ...]
     clients: tuple[Door, ...]
-    admin: Listener
+    readers: tuple[Door, ...]
+    admin: Door
+
+    @property
+    def by_kind(self) -> list[tuple[Door, ...]]:
+        """All of them, in the reactor's order."""
+        return [self.peers, self.clients, self.readers, (self.admin,)]
 
     @classmethod
-    async def open(cls, settings: NodeSettings, world: World) -> Self:
+    def open(cls, settings: NodeSettings, world: World) -> Self:
         """Listen on all; raises `UsageError`, `PortInUse`."""
         network = world.network
         opened: list[Door] = []
@@ -51,23 +58,22 @@ class Doors:
                 with _refusals(path):
                     clients.append(network.bind_path(path))
                 opened.append(clients[-1])
-            with _refusals(settings.listen_admin):
-                admin = await network.listen(settings.listen_admin)
+            readers = (bind(settings.listen_pg_read),) if settings.listen_pg_read else ()
+            admin = bind(settings.listen_admin)
         except BaseException:
             for door in opened:
                 door.close()
             raise
-        return cls(tuple(peers), tuple(clients), admin)
+        return cls(tuple(peers), tuple(clients), readers, admin)
 
-    async def close(self) -> None:
+    def close(self) -> None:
         """Close all that are still open; connections live on."""
-        for door in (*self.peers, *self.clients):
+        for door in chain(*self.by_kind):
             door.close()
-        await self.admin.aclose()
 
     def tell(self, event: DoorFull | AcceptFailed) -> None:
         """Say what a door of the reactor's has trouble with."""
-        name = [*self.peers, *self.clients][event.door].name
+        name = [*chain(*self.by_kind)][event.door].name
         if isinstance(event, DoorFull):
             logger.warning("%s has no room for more connections: they wait", name)
         else:

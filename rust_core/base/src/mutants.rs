@@ -32,6 +32,7 @@ pub const NAMES: &[&str] = &[
     "record_forgotten_early",
     "collected_below_a_running_read",
     "key_used_again",
+    "primary_without_a_lease",
 ];
 
 /// Whether the mutant `name` lives in this process.

@@ -112,7 +112,7 @@ pub fn encode_status(groups: &[Status]) -> Vec<u8> {
         out.array(groups.len() as u64)?;
         for status in groups {
             let group = &status.group;
-            out.map(9)?;
+            out.map(10)?;
             out.str("id")?.u64(group.gid.0)?;
             out.str("leader")?.u32(group.leader.0)?;
             out.str("term")?.u64(group.term.0)?;
@@ -128,6 +128,7 @@ pub fn encode_status(groups: &[Status]) -> Vec<u8> {
                 out.str("applied")?.u64(member.applied.0)?;
                 out.str("too_far_behind")?.bool(member.too_far_behind)?;
             }
+            out.str("position")?.u64(status.mark.bytes)?;
         }
         Ok(())
     };

@@ -4,7 +4,8 @@
 //!   whose committed entries are applied here.
 //! - Above it stand `leader`, the work at one group that this node leads; `gateway`, the statements of
 //!   this node that leaders carry out; and `session`, its clients. Each knows those below it alone.
-//! - `core` moves them all. `catalog` is what this node has applied of tables.
+//! - `core` moves them all. `catalog` is what this node has applied of tables. `health` is what balancers
+//!   are told.
 //! - `frame`, `link` and `columns` are the bytes between nodes; `runtime` is the threads, or, in a
 //!   simulation, the queues of jobs in their place.
 
@@ -25,6 +26,7 @@
 /// 512  writes for the leader of one term alone, and the question whether one has committed
 /// 1024 answers to heartbeats that tell of a full disk which still takes what makes room
 /// 2048 word to a leader that a transaction has gone back to a savepoint
+/// 4096 tables with columns of `pg_lsn`; control messages of availability (`NodeReport`, `HandOver`)
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -37,7 +39,8 @@ pub const FEATURES: u64 = 1
     | ANALYSES
     | TERMS
     | REMOVALS
-    | SAVEPOINTS;
+    | SAVEPOINTS
+    | LSNS;
 
 /// The second of them.
 const SUMS: u64 = 2;
@@ -61,6 +64,8 @@ const TERMS: u64 = 512;
 const REMOVALS: u64 = 1024;
 /// The twelfth.
 const SAVEPOINTS: u64 = 2048;
+/// The thirteenth.
+const LSNS: u64 = 4096;
 
 mod catalog;
 pub mod claim;
@@ -69,6 +74,7 @@ pub mod control;
 pub mod core;
 pub mod frame;
 pub mod gateway;
+pub mod health;
 mod kept;
 pub mod leader;
 pub mod link;

@@ -7,6 +7,8 @@ mod node;
 mod reactor;
 mod security;
 
+use phantom_sql::settings::{POSTGRES_VERSION, Settings};
+use phantom_wire::scram::Verifier;
 use pyo3::prelude::*;
 
 pyo3::create_exception!(
@@ -25,9 +27,22 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     module.add("FEATURES", phantom_node::FEATURES)?;
     module.add("CoreError", module.py().get_type::<CoreError>())?;
+    module.add("POSTGRES_VERSION", POSTGRES_VERSION)?;
+    module.add_function(wrap_pyfunction!(is_password, module)?)?;
+    module.add_function(wrap_pyfunction!(check_setting, module)?)?;
     module.add_class::<node::NodeCore>()?;
     module.add_class::<security::Security>()?;
     module.add_class::<reactor::Reactor>()
+}
+
+#[pyfunction]
+fn is_password(verifier: &str, password: &str) -> bool {
+    Verifier::read(verifier).is_some_and(|verifier| verifier.is_of(password))
+}
+
+#[pyfunction]
+fn check_setting(name: &str, value: &str) -> PyResult<()> {
+    Settings::new("").set(name, Some(value)).map_err(|error| raise(&error))
 }
 
 /// An answer of the core as a Python exception: (SQLSTATE, message).

@@ -7,11 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::{Error, GroupId, Nanos, NodeId, SeededRandom, sqlstate};
+use phantom_node::health::Profile;
 use phantom_node::runtime::real::{RealClock, RealSpawner, end_at_once};
 use phantom_reactor::doors::{Kind, Limits};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::thread::{self, Listening, World};
 use phantom_reactor::traffic::{Event, LinkName, Peer, Verb};
+use phantom_wire::http::{Request, Response};
+use phantom_wire::pg::Admission;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyTuple};
 
@@ -68,6 +71,17 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
         Event::Distrusted { with, dialled, why } => {
             ("distrusted", with, dialled, why).into_pyobject(py)
         }
+        Event::Http { conn, from, admission, request } => {
+            let (trust, said) = match admission {
+                Admission::Anyone => ("anyone", String::new()),
+                Admission::Role(role) => ("certified", role),
+                Admission::Password(_) => ("encrypted", String::new()),
+                Admission::Nobody(why) => ("nobody", why.message.clone()),
+            };
+            let Request { method, path, query, headers, body } = request;
+            ("http", conn.number(), from, trust, said, method, path, query, headers, bytes(&body))
+                .into_pyobject(py)
+        }
         Event::LinkUp(peer, link) => ("link_up", peer.0, bytes(&link)).into_pyobject(py),
         Event::LinkDown(peer, link, why) => {
             ("link_down", peer.0, bytes(&link), why).into_pyobject(py)
@@ -83,23 +97,23 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
 impl Reactor {
     #[staticmethod]
     fn start(
-        peers: Vec<RawFd>,
-        clients: Vec<RawFd>,
-        slots: (usize, usize),
+        doors: [Vec<RawFd>; 4],
+        slots: (usize, usize, usize),
         startup_s: f64,
         handshake_s: f64,
         security: &Security,
         seed: u64,
     ) -> PyResult<Self> {
-        let listening = |fds: Vec<RawFd>, kind| {
+        let listening = |(fds, kind): (Vec<RawFd>, Kind)| {
             fds.into_iter().map(move |fd| Listening { socket: own(fd), kind })
         };
-        let listening =
-            listening(peers, Kind::Peers).chain(listening(clients, Kind::Clients)).collect();
-        let (peers_max, clients_max) = slots;
+        let kinds = [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators];
+        let listening = doors.into_iter().zip(kinds).flat_map(listening).collect();
+        let (peers_max, clients_max, operators_max) = slots;
         let limits = Limits {
             peers_max,
             clients_max,
+            operators_max,
             startup_ns: nanos(startup_s),
             handshake_ns: nanos(handshake_s),
             ..Limits::default()
@@ -195,6 +209,10 @@ impl Reactor {
         self.say(Verb::TemporarySchemas(token));
     }
 
+    fn role(&self, token: u64, name: String, whence: String) {
+        self.say(Verb::Role(token, name, whence));
+    }
+
     fn look(&self, token: u64) {
         self.say(Verb::Look(token));
     }
@@ -203,8 +221,8 @@ impl Reactor {
         self.say(Verb::Campaign(groups.into_iter().map(GroupId).collect()));
     }
 
-    fn leave(&self, token: u64, group: u64) {
-        self.say(Verb::Leave(token, GroupId(group)));
+    fn leave(&self, token: u64, group: u64, heir: u32) {
+        self.say(Verb::Leave(token, GroupId(group), NodeId(heir)));
     }
 
     fn control(&self, peer: u32, message: Vec<u8>) {
@@ -244,6 +262,16 @@ impl Reactor {
     }
 
     // .. and of doors.
+
+    fn respond(&self, conn: u64, status: u16, headers: Vec<(String, String)>, body: Vec<u8>) {
+        self.say(Verb::Respond(ConnId::of(conn), Response { status, headers, body }));
+    }
+
+    fn describe(&self, profile: &[u8]) -> PyResult<()> {
+        let profile = Profile::decode(profile).map_err(|error| raise(&error))?;
+        self.say(Verb::Describe(Arc::new(profile)));
+        Ok(())
+    }
 
     fn open_clients(&self) {
         self.say(Verb::OpenClients);

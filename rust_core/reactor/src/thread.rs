@@ -129,7 +129,7 @@ impl Reactor {
 
     /// Gives the reactor the core that `runtime` works for. It can be seen from now on.
     pub fn attach(&self, mut core: NodeCore, runtime: Arc<Runtime>) {
-        let none = Turns::default().counters(0, 0, Endings::default());
+        let none = Turns::default().counters((0, 0, 0), Endings::default());
         self.shared.window.show(View::of(&mut core, none));
         self.put(|inbox| inbox.core = Some((core, runtime)));
     }
@@ -226,7 +226,11 @@ struct Turns {
 }
 
 impl Turns {
-    fn counters(self, connections: usize, links: usize, endings: Endings) -> Counters {
+    fn counters(
+        self,
+        (connections, links, invitations): (usize, usize, u64),
+        endings: Endings,
+    ) -> Counters {
         let counted = [
             ("turns", self.count),
             ("turn_us", self.ns / 1_000),
@@ -234,6 +238,7 @@ impl Turns {
             ("elections_alone", self.elections_alone),
             ("connections", connections as u64),
             ("links", links as u64),
+            ("invitations", invitations),
         ];
         Counters { counted: counted.to_vec(), endings }
     }
@@ -396,7 +401,7 @@ impl Thread {
 
     fn counters(&self) -> Counters {
         let (connections, _, links) = self.doors.counts();
-        self.turns.counters(connections, links, *self.doors.endings())
+        self.turns.counters((connections, links, self.doors.invitations()), *self.doors.endings())
     }
 
     /// Does what cannot wait any longer for a control plane that does not come.

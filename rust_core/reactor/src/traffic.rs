@@ -3,8 +3,13 @@
 //! Nothing waits for an answer: a verb that comes late finds its connection, session or token gone,
 //! and is nothing then. What could not be done comes back as an event.
 
+use std::sync::Arc;
+
 use phantom_base::{GroupId, Nanos, NodeId};
+use phantom_node::health::Profile;
 use phantom_node::session::SessionId;
+use phantom_wire::http::{Request, Response};
+use phantom_wire::pg::Admission;
 
 use crate::net::{ConnId, ListenerId};
 
@@ -66,6 +71,17 @@ pub enum Event {
         /// For people.
         why: String,
     },
+    /// A request at the admin door that is no health check. It is answered by `Respond`.
+    Http {
+        /// Which connection.
+        conn: ConnId,
+        /// Its address.
+        from: String,
+        /// Whom it may be, as far as the connection tells.
+        admission: Admission,
+        /// What it wants.
+        request: Request,
+    },
     /// A link is up; the core has been told.
     LinkUp(NodeId, LinkName),
     /// A link is down, and why; or what was adopted for one has come to nothing.
@@ -108,8 +124,15 @@ pub enum Verb {
     TemporarySchemas(u64),
     /// Begins elections.
     Campaign(Vec<GroupId>),
-    /// Hands a leadership over: a token and the group. Its end tells whether somebody could lead.
-    Leave(u64, GroupId),
+    /// Hands a leadership over: a token, the group, and to whom; `NONE` is anybody. Its end tells whether
+    /// that could lead.
+    Leave(u64, GroupId, NodeId),
+    /// Answers a request at the admin door.
+    Respond(ConnId, Response),
+    /// Says what the node is, as far as the core cannot know.
+    Describe(Arc<Profile>),
+    /// Asks what is known of a role: a token, its name, and whence somebody wants to be it.
+    Role(u64, String, String),
     /// Gives a leadership up.
     StepDown(GroupId),
     /// Has this token end with this turn: what was said before is done then, and can be seen.

@@ -78,6 +78,8 @@ impl Waiting {
             Event::Session(session, number, ..) if is_in_vain => Err((session, number)),
             // It is told again when the next timer of those groups has run out.
             Event::ElectionDue(_) if self.events.len() >= EVENTS_MAX => Ok(()),
+            // Its connection ends at its deadline.
+            Event::Http { .. } if is_in_vain => Ok(()),
             event => {
                 let due = now + ELECTION_NS + random.below(ELECTION_NS);
                 self.events.push_back(Waits { since: now, due, event });

@@ -41,6 +41,8 @@ pub enum Datum {
     Bytes(Arc<[u8]>),
     /// `uuid`
     Uuid([u8; 16]),
+    /// `pg_lsn`
+    Lsn(u64),
     /// `date`: days since 2000-01-01; `i32::MAX` and `i32::MIN` are the infinities.
     Date(i32),
     /// `timestamptz`: microseconds since 2000-01-01 00:00 UTC; `i64::MAX` and `i64::MIN` are the
@@ -94,6 +96,8 @@ pub enum ValueRef<'a> {
     Bytes(&'a Arc<[u8]>),
     /// `uuid`
     Uuid([u8; 16]),
+    /// `pg_lsn`
+    Lsn(u64),
     /// `date`
     Date(i32),
     /// `timestamptz`
@@ -129,6 +133,7 @@ impl<'a> From<&'a Datum> for ValueRef<'a> {
             Datum::Text(value) => Self::Text(value),
             Datum::Bytes(value) => Self::Bytes(value),
             Datum::Uuid(value) => Self::Uuid(*value),
+            Datum::Lsn(value) => Self::Lsn(*value),
             Datum::Date(value) => Self::Date(*value),
             Datum::TimestampTz(value) => Self::TimestampTz(*value),
             Datum::Time(value) => Self::Time(*value),
@@ -165,6 +170,7 @@ impl ValueRef<'_> {
             Self::Text(value) => Datum::text(value),
             Self::Bytes(value) => Datum::Bytes(Arc::clone(value)),
             Self::Uuid(value) => Datum::Uuid(value),
+            Self::Lsn(value) => Datum::Lsn(value),
             Self::Date(value) => Datum::Date(value),
             Self::TimestampTz(value) => Datum::TimestampTz(value),
             Self::Time(value) => Datum::Time(value),
@@ -221,6 +227,7 @@ impl ValueRef<'_> {
             (Self::Text(a), Self::Text(b)) => a.as_bytes().cmp(b.as_bytes()),
             (Self::Bytes(a), Self::Bytes(b)) => a.cmp(b),
             (Self::Uuid(a), Self::Uuid(b)) => a.cmp(&b),
+            (Self::Lsn(a), Self::Lsn(b)) => a.cmp(&b),
             _ => match (self.as_i64(), other.as_i64()) {
                 (Some(a), Some(b)) => a.cmp(&b),
                 _ => panic!("{self:?} and {other:?} have no common order"),
@@ -265,6 +272,7 @@ impl Datum {
             Self::Text(_) => ty.is_text(),
             Self::Bytes(_) => ty == TypeId::BYTEA,
             Self::Uuid(_) => ty == TypeId::UUID,
+            Self::Lsn(_) => ty == TypeId::PG_LSN,
             Self::Date(_) => ty == TypeId::DATE,
             Self::TimestampTz(_) => ty == TypeId::TIMESTAMPTZ,
             Self::Time(_) => ty == TypeId::TIME,
@@ -345,6 +353,7 @@ impl PartialEq for Datum {
             | (Self::Json(a), Self::Json(b)) => a == b,
             (Self::Bytes(a), Self::Bytes(b)) | (Self::Jsonb(a), Self::Jsonb(b)) => a == b,
             (Self::Uuid(a), Self::Uuid(b)) => a == b,
+            (Self::Lsn(a), Self::Lsn(b)) => a == b,
             (Self::Array(a), Self::Array(b)) => a == b,
             _ => false,
         }

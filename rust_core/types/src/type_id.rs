@@ -138,6 +138,8 @@ impl TypeId {
     pub const REGTYPE: Self = Self(2206);
     /// `uuid`
     pub const UUID: Self = Self(2950);
+    /// `pg_lsn`: a place in a log.
+    pub const PG_LSN: Self = Self(3220);
     /// `jsonb`
     pub const JSONB: Self = Self(3802);
     /// `regnamespace`: a schema, by its OID.
@@ -186,7 +188,7 @@ impl TypeId {
     };
 
     /// All of them that are no arrays.
-    pub const PLAIN: [Self; 29] = [
+    pub const PLAIN: [Self; 30] = [
         Self::BOOL,
         Self::BYTEA,
         Self::CHAR,
@@ -216,6 +218,7 @@ impl TypeId {
         Self::REGNAMESPACE,
         Self::REGROLE,
         Self::VOID,
+        Self::PG_LSN,
     ];
 
     const fn facts(self) -> Option<Facts> {
@@ -245,6 +248,7 @@ impl TypeId {
             Self::INTERVAL => ("interval", "interval", 16, TimeSpan, true),
             Self::NUMERIC => ("numeric", "numeric", -1, Numeric, false),
             Self::UUID => ("uuid", "uuid", 16, User, false),
+            Self::PG_LSN => ("pg_lsn", "pg_lsn", 8, User, false),
             Self::JSON => ("json", "json", -1, User, false),
             Self::JSONB => ("jsonb", "jsonb", -1, User, false),
             Self::REGPROC => ("regproc", "regproc", 4, Numeric, false),

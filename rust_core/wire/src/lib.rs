@@ -4,5 +4,6 @@
 //! a `Request` and goes on when it is told the `Outcome`; so the same session runs under a trio
 //! loop, under a simulator and in a test that feeds it one byte at a time.
 
+pub mod http;
 pub mod pg;
 pub mod scram;

@@ -111,14 +111,28 @@ pub struct Verifier {
 impl Verifier {
     /// That of a password, with random bytes.
     pub fn of(password: &str, salt: [u8; SALT_BYTES]) -> Self {
+        Self::derived(password, &salt, ITERATIONS)
+    }
+
+    /// Whether it is that of a password which somebody has sent as it is. A role may give itself any number of
+    /// iterations, and here it is the node that would pay: beyond some there is no such password.
+    pub fn is_of(&self, password: &str) -> bool {
+        const ITERATIONS_MAX: u32 = 100_000;
+        self.iterations.get() <= ITERATIONS_MAX && {
+            let sent = Self::derived(password, &self.salt, self.iterations).stored_key;
+            aws_lc_rs::constant_time::verify_slices_are_equal(&sent, &self.stored_key).is_ok()
+        }
+    }
+
+    fn derived(password: &str, salt: &[u8], iterations: NonZeroU32) -> Self {
         // As PostgreSQL has it: what cannot be prepared is taken as it is.
         let prepared = stringprep::saslprep(password).unwrap_or(password.into());
         let mut salted = [0; KEY_BYTES];
         let algorithm = pbkdf2::PBKDF2_HMAC_SHA256;
-        pbkdf2::derive(algorithm, ITERATIONS, &salt, prepared.as_bytes(), &mut salted);
+        pbkdf2::derive(algorithm, iterations, salt, prepared.as_bytes(), &mut salted);
         let stored_key = hash(&sign(&salted, b"Client Key"));
         let server_key = sign(&salted, b"Server Key");
-        Self { iterations: ITERATIONS, salt: salt.to_vec(), stored_key, server_key }
+        Self { iterations, salt: salt.to_vec(), stored_key, server_key }
     }
 
     /// That of no password: it looks like another one, stays the same as long as `secret` does, and

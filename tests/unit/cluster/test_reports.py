@@ -1,6 +1,7 @@
 """What nodes tell each other arrives as it was, and what is none costs a line of the log."""
 
 from typing import Any
+from unittest.mock import Mock
 
 import cbor2
 import pytest
@@ -49,7 +50,7 @@ class Hearing:
         node: Any = core
         self.disks = Disks(node)
         self.reports = Reports(node, self.disks)
-        self.control = Control(self.reports, self.disks)
+        self.control = Control(self.reports, self.disks, Mock(), Mock())
 
 
 FOLLOWED = a_group(2, leader=1, term=5, commit=8, applied=7)

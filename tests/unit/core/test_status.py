@@ -17,6 +17,7 @@ GROUP = {
     "hash": 77,
     "too_far_behind": False,
     "members": [MEMBER],
+    "position": 0,
 }
 
 

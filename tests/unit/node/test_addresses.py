@@ -25,20 +25,14 @@ def test_where_others_come_they_must_show_who_they_are(host: str) -> None:
     for settings in (
         replace(SETTINGS, listen_pg=(HERE, far)),
         replace(SETTINGS, listen_peer=(far,)),
+        replace(SETTINGS, listen_admin=far),
+        replace(SETTINGS, listen_pg_read=far),
     ):
         with pytest.raises(UsageError, match="is not a loopback address") as caught:
             check_reachable(settings)
         assert "--certs" in caught.value.hint
         check_reachable(replace(settings, certs="certs"))
         check_reachable(replace(settings, is_insecure=True))
-
-
-@pytest.mark.parametrize("host", FAR)
-def test_http_is_for_this_machine_unless_all_are_trusted(host: str) -> None:
-    settings = replace(SETTINGS, listen_admin=Address(host, 1), certs="certs")
-    with pytest.raises(UsageError, match="is not a loopback address"):
-        check_reachable(settings)
-    check_reachable(replace(settings, is_insecure=True))
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,12 @@ def told() -> Told:
 
 def doors(told: Told, clients_gone: trio.Event | None = None) -> DoorEvents:
     stopping: Any = SimpleNamespace(clients_gone=clients_gone)
-    return DoorEvents(told.who("doors", "tell"), told.who("greetings", "heard"), stopping)
+    return DoorEvents(
+        told.who("doors", "tell"),
+        told.who("greetings", "heard"),
+        stopping,
+        told.who("admin", "asked"),
+    )
 
 
 def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptureFixture) -> None:
@@ -49,6 +54,8 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         leftovers=SimpleNamespace(has_more=lambda: told.did.append(("leftovers", left))),
         disks=who("disks", "changed"),
         disk_log=who("disk log", "changed"),
+        roster=SimpleNamespace(linked=lambda _: None),
+        chronicle=SimpleNamespace(look=lambda: None),
     )
     disk = events.DiskChanged("none", 1, 20, 5)
     wants = events.SessionWants(3, PlanWanted(1, b""))

@@ -1,26 +1,29 @@
 """What leaders report of their groups, and what is no report."""
 
 import json
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any, ClassVar
 
 import pytest
+import trio.testing
 from kit.status import a_group
 
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
+from phantomdb.cluster.availability.configuration import Configured
+from phantomdb.cluster.availability.roster import SILENT_S, Roster
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.formation import Self
 from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.reports import Reports
 from phantomdb.core import GroupStatus
 from phantomdb.core.events import DiskChanged
-from phantomdb.node.disks import DiskLog
 from phantomdb.node.health import NodeHealth, Starting
-from phantomdb.serve import admin
-from phantomdb.serve.health import DiskSizes, MemberHealth, Readiness, ReplicaHealth, SqlMemory
-from phantomdb.wire.http import Request
-from phantomdb.wire.messages import DiskReport, GroupReport
+from phantomdb.node.logs.disks import DiskLog
+from phantomdb.serve.admin import patroni
+from phantomdb.serve.health import DiskSizes, MemberHealth, ReplicaHealth, SqlMemory
+from phantomdb.wire.messages import DiskReport, GroupReport, NodeReport
 
 
 class StubbornNode:
@@ -37,10 +40,16 @@ class StubbornNode:
         memory = {"sql_memory_bytes": self.sql_held, "sql_memory_limit_bytes": 512}
         return sizes | memory | {"disk_short": 0, "disk_pending_ms": self.pending_ms}
 
+    def group(self, _number: int) -> GroupStatus:
+        return self.status()[0]
+
     def status(self) -> list[GroupStatus]:
         return [a_group(2, leader=2, term=5, commit=9, applied=8)]
 
 
+REPORT = NodeReport(
+    "serving", "", 0, has_caught_up=False, lag_bytes=0, lag_ms=0, read_port=0, tags={}
+)
 OWN = Self(b"", "n1", Address("127.0.0.1", 4), Address("127.0.0.1", 1), Address("127.0.0.1", 3))
 
 
@@ -52,16 +61,17 @@ class Told:
         self.disks = Disks(node)
         self.disk_log = DiskLog(self.disks)
         self.reports = Reports(node, self.disks)
+        links: Any = SimpleNamespace(connected={2}, reading=lambda _: ())
+        self.roster = Roster(node, self.disks, links, REPORT)
         self.health = NodeHealth(
             node,
             Membership(node, OWN),
             self.reports,
             self.disks,
-            connected=lambda: frozenset({2}),
-            metrics=lambda: (b"", ""),
+            roster=self.roster,
+            configured=Configured(node),
             network=lambda: Network.WAN,
         )
-        self.health.is_serving = True
 
     def members(self) -> tuple[MemberHealth, ...]:
         return self.health.cluster().members
@@ -74,12 +84,11 @@ class Told:
         self.disk_log.changed(disk)
 
 
-def test_a_follower_shows_what_the_leader_of_this_term_has_told() -> None:
+async def test_a_follower_shows_what_the_leader_of_this_term_has_told() -> None:
     told = Told()
     told.reports.heard(GroupReport([[2, 5, 10, [[1, 8], [2, 10]]]]))
     both = (ReplicaHealth("n1", 8, 2), ReplicaHealth("n2", 10, 0))
     assert told.replicas() == both
-    assert [member.lag for member in told.members()] == [2, 0]
     told.reports.heard(GroupReport([[2, 4, 99, [[1, 99]]]]))
     own = told.replicas()
     assert own == (ReplicaHealth("n1", 8, 1),), "a report of an older term is none"
@@ -92,19 +101,34 @@ OUT_OF_RANGE = [[[2, 5, 10**5_000, [[1, 8]]]], [[2, 5, 10, [[1, -1]]]]]
 @pytest.mark.parametrize(
     "report", [[[2, 5, "x", []]], [[2, 5, 1, [[1, None]]]], [5], [[2, 5]], *OUT_OF_RANGE]
 )
-def test_what_is_no_report_is_refused_and_nothing_is_shown_of_it(report: list[Any]) -> None:
+async def test_what_is_no_report_is_refused_and_nothing_is_shown_of_it(report: list[Any]) -> None:
     told = Told()
     with pytest.raises((TypeError, ValueError)):
         told.reports.heard(GroupReport(report))
     assert told.replicas() == (ReplicaHealth("n1", 8, 1),)
 
 
-def test_a_lag_that_nobody_has_told_is_unknown() -> None:
-    own, other = Told().members()
-    assert (own.lag, other.lag) == (1, None), "its leader has not told of it yet"
+async def test_a_lag_is_unknown_until_a_node_has_caught_up_and_grows_while_it_does_not(
+    mock_clock: trio.testing.MockClock,
+) -> None:
+    told = Told()
+
+    def lag_after(term: int, commit: int) -> tuple[int | None, int | None]:
+        told.roster.heard_of_groups(GroupReport([[2, term, commit, []]]))
+        mock_clock.jump(1)
+        told.roster.tell("serving")
+        return told.members()[0].lag, told.members()[0].lag_ms
+
+    told.roster.heard(2, replace(REPORT, position=700))
+    assert lag_after(4, 8) == (None, None), "a deposed leader knows nothing"
+    assert lag_after(5, 8) == (0, 1_000)
+    assert lag_after(5, 9) == (700, 2_000)
+    assert lag_after(5, 9) == (700, 3_000)
+    mock_clock.jump(SILENT_S)
+    assert told.members()[1].state == "silent"
 
 
-def test_a_full_disk_degrades_its_node_and_is_told_of_the_others(
+async def test_a_full_disk_degrades_its_node_and_is_told_of_the_others(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     told = Told()
@@ -114,19 +138,15 @@ def test_a_full_disk_degrades_its_node_and_is_told_of_the_others(
     told.disks.heard(2, DiskReport(is_short=True, free=3, total=20, reserve=5))
     member = told.members()[1]
     assert (member.state, member.disk) == ("degraded", DiskSizes(3, 20, 5))
-    assert told.health.readiness().state == "serving", "that is another node"
     with caplog.at_level("INFO"):
         told.changed(DiskChanged("short", 4, 20, 5))
-        full = Readiness(ready=True, state="degraded", why="its disk is full")
-        assert told.health.readiness() == full
         told.changed(DiskChanged("enough", 9, 20, 5))
-        assert told.health.readiness().state == "serving"
     begins, ends = (record.getMessage() for record in caplog.records)
     assert "4 of 20 bytes are free" in begins
     assert "writes are taken" in ends
 
 
-def test_a_disk_that_does_not_answer_makes_its_node_unready_and_is_told_of_the_others(
+async def test_a_disk_that_does_not_answer_makes_its_node_unfit_and_is_told_of_the_others(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     node = StubbornNode()
@@ -134,8 +154,6 @@ def test_a_disk_that_does_not_answer_makes_its_node_unready_and_is_told_of_the_o
     for pending_ms, state in [(999, "serving"), (1_500, "stalled"), (61_000, "stalled"), (0, "")]:
         node.pending_ms = pending_ms
         told.disk_log.look()
-        assert told.health.readiness().state == (state or "serving")
-        assert told.health.readiness().ready == (state != "stalled")
         assert told.disks.is_fit() == (state != "stalled")
     assert [record.getMessage() for record in caplog.records] == [
         "the disk has not answered for 1.5 s: this node is not ready, and others lead",
@@ -145,21 +163,7 @@ def test_a_disk_that_does_not_answer_makes_its_node_unready_and_is_told_of_the_o
     assert [m.state for m in told.members()] == ["running", "stalled"]
 
 
-@pytest.mark.parametrize(
-    ("status", "state", "why"),
-    [(200, "serving", ""), (200, "degraded", "full"), (503, "starting", ""), (503, "stopping", "")],
-)
-def test_a_degraded_node_is_ready_and_one_that_stops_is_not(
-    status: int, state: str, why: str
-) -> None:
-    readiness = Readiness(ready=status == 200, state=state, why=why)
-    told: Any = SimpleNamespace(readiness=lambda: readiness)
-    response = admin.answer(Request("GET", "/readiness", ""), told)
-    shown = json.loads(response.body)
-    assert (response.status, shown["state"], shown.get("why", "")) == (status, state, why)
-
-
-def test_the_memory_of_statements_is_shown_of_each_node_that_has_told_of_it() -> None:
+async def test_the_memory_of_statements_is_shown_of_each_node_that_has_told_of_it() -> None:
     told = Told()
     own, other = told.members()
     assert (own.sql_memory, other.sql_memory) == (SqlMemory(3, 512), None)
@@ -168,28 +172,9 @@ def test_the_memory_of_statements_is_shown_of_each_node_that_has_told_of_it() ->
     assert told.members()[1].sql_memory == SqlMemory(7, 16 << 20)
 
 
-def test_the_body_of_cluster_is_written_with_patronis_names_in_their_order() -> None:
-    told = Told()
-    response = admin.answer(Request("GET", "/cluster", ""), told.health)
-    assert response.body == (
-        b'{"members": [{"name": "n1", "role": "replica", "state": "running", "host": "127.0.0.1",'
-        b' "port": 1, "api_url": "http://127.0.0.1:3/", "timeline": 0, "lag": 1,'
-        b' "disk": {"free": 9, "total": 20, "reserve": 5},'
-        b' "sql_memory": {"held": 3, "limit": 512}}, {"name": "n2", "role": "replica",'
-        b' "state": "running", "host": "", "port": 0, "api_url": "", "timeline": 0,'
-        b' "lag": "unknown", "disk": null, "sql_memory": null}], "groups": [{"id": 2,'
-        b' "leader": "n2", "term": 5, "replicas": [{"node": "n1", "applied": 8, "lag": 1}]}],'
-        b' "cluster": "0000000000000007", "answered_by": "n1", "network": "wan"}\n'
-    )
-
-
-def test_a_node_that_starts_shows_itself_alone() -> None:
-    address = Address.parse
-    told = Starting("n1", address("127.0.0.1:1"), address("127.0.0.1:3"), Network.LAN, missing=dict)
-    response = admin.answer(Request("GET", "/cluster", ""), told)
-    assert response.body == (
-        b'{"members": [{"name": "n1", "role": "replica", "state": "starting",'
-        b' "host": "127.0.0.1", "port": 1, "api_url": "http://127.0.0.1:3/", "timeline": 0,'
-        b' "lag": "unknown", "disk": null, "sql_memory": null}], "groups": [], "cluster": "",'
-        b' "answered_by": "n1", "network": "lan"}\n'
-    )
+async def test_a_node_that_starts_shows_itself_alone() -> None:
+    told = Starting("n1", OWN.pg, OWN.admin, Network.LAN, missing=dict)
+    shown = json.loads(patroni.cluster(told).body)
+    [own] = shown["members"]
+    assert (own["name"], own["state"], own["lag"]) == ("n1", "starting", "unknown")
+    assert list(shown) == ["members", "groups", "scope", "answered_by", "network"]

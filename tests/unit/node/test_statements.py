@@ -7,7 +7,7 @@ import pytest
 
 from phantomdb.core.events import SlowStatement
 from phantomdb.node.logs import JsonFormatter
-from phantomdb.node.statements import log_left_out, log_slow
+from phantomdb.node.logs.statements import log_left_out, log_slow
 
 
 def slow(sqlstate: str, waited_ms: dict[str, int]) -> SlowStatement:
@@ -48,7 +48,7 @@ def test_a_line_has_all_that_is_known(
     assert told == {
         "level": "warning",
         "node": "n1",
-        "logger": "phantomdb.node.statements",
+        "logger": "phantomdb.node.logs.statements",
         "message": message,
         "duration_ms": 812,
         "session": 7,

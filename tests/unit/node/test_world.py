@@ -3,7 +3,6 @@ import stat
 from pathlib import Path
 
 import pytest
-import trio
 
 from phantomdb.base.world import Address
 from phantomdb.node.world import RealNetwork, RealWorld, memory_bound_files, memory_of
@@ -11,32 +10,23 @@ from phantomdb.node.world import RealNetwork, RealWorld, memory_bound_files, mem
 HERE = Address("127.0.0.1", 0)
 
 
-async def test_connections_are_accepted_here_until_the_door_is_closed() -> None:
-    listener = await RealNetwork().listen(HERE)
-    assert listener.address.port > 0
-    near = socket.create_connection((listener.address.host, listener.address.port))
-    far = await listener.accept()
-    near.sendall(b"hello")
-    assert await far.receive_some() == b"hello"
-    await far.send_all(b"welcome")
-    assert near.recv(10) == b"welcome"
-    near.close()
-    assert await far.receive_some() == b""
-    await far.aclose()
-    await listener.aclose()
-    await listener.aclose()
-    with pytest.raises(trio.ClosedResourceError):
-        await listener.accept()
+def test_an_address_in_use_is_refused() -> None:
+    door = RealNetwork().bind(HERE)
+    with pytest.raises(OSError, match="in use"):
+        RealNetwork().bind(door.address)
+    door.close()
 
 
-async def test_an_address_in_use_is_refused() -> None:
-    network = RealNetwork()
-    listener = await network.listen(HERE)
-    with pytest.raises(OSError, match="in use"):
-        await network.listen(listener.address)
-    with pytest.raises(OSError, match="in use"):
-        network.bind(listener.address)
-    await listener.aclose()
+def test_systemd_hears_with_the_ready_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NOTIFY_SOCKET", f"@{tmp_path}")
+    with (
+        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd,
+        (tmp_path / "line").open("w") as out,
+    ):
+        systemd.bind(f"\0{tmp_path}")
+        RealWorld.say("ready", out.fileno())
+        assert systemd.recv(100) == b"READY=1"
+    assert (tmp_path / "line").read_text() == "ready\n"
 
 
 def test_a_door_that_was_given_away_is_not_closed_here() -> None:

@@ -60,6 +60,8 @@ def test_tags_are_the_protocol() -> None:
         "Refusal": 6,
         "GroupReport": 8,
         "DiskReport": 9,
+        "NodeReport": 10,
+        "HandOver": 11,
     }
 
 

@@ -41,6 +41,10 @@ impl gateway::Leaders for Replication {
         Self::hlc(self)
     }
 
+    fn position(&self) -> (u64, Timestamp) {
+        Self::position(self)
+    }
+
     fn named_by_all(&self) -> u64 {
         Self::named_by_all(self)
     }

@@ -14,6 +14,7 @@
 //! collection of old versions
 //! records    of what large transactions write before they commit
 //! replicas   that are read whoever leads
+//! standing   what the node is just now
 //! ```
 
 mod barriers;
@@ -24,6 +25,7 @@ mod collection;
 mod leaders;
 mod records;
 mod replicas;
+mod standing;
 mod verbs;
 
 use std::path::Path;
@@ -43,6 +45,7 @@ use self::replicas::Current;
 use crate::catalog::{Catalog, Placement};
 use crate::control::{self, NodeSettings};
 use crate::gateway::{self, Gateway, Parts};
+use crate::health::EPOCH_US;
 use crate::leader::{Commits, Input, Shared};
 use crate::replication::{self, Both, Replication};
 use crate::runtime::real::trim;
@@ -58,8 +61,6 @@ const TURN_NS: Nanos = 2_000_000;
 /// How often a turn goes round, and for how long, while there is more: then sockets are looked at.
 const ROUNDS_MAX: u32 = 64;
 const WHOLE_TURN_NS: Nanos = 10_000_000;
-/// Microseconds between the epochs of Unix and of PostgreSQL (2000-01-01).
-const EPOCH_US: i64 = 946_684_800_000_000;
 
 /// What `poll` has for the loop.
 #[derive(Debug, Default)]
@@ -104,6 +105,8 @@ pub struct NodeCore {
     /// Calls to the disk that have not come back.
     disk: Arc<Pending>,
     pending: Effects,
+    /// Until when sessions are not told again whether this is the primary.
+    role_until: Nanos,
 }
 
 impl NodeCore {
@@ -184,6 +187,7 @@ impl NodeCore {
             memory,
             disk,
             pending: Effects::default(),
+            role_until: 0,
         })
     }
 
@@ -303,6 +307,7 @@ impl NodeCore {
     }
 
     fn split(&mut self, now: Nanos) -> (&mut Sessions, Below<'_>) {
+        self.renew_role(now);
         let wall_us = i64::try_from(self.clock.wall_ns() / 1_000).unwrap_or(i64::MAX) - EPOCH_US;
         let below = Below { gateway: &mut self.gateway, leaders: &self.replication, now, wall_us };
         (&mut self.sessions, below)

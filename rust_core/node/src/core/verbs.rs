@@ -215,6 +215,12 @@ impl NodeCore {
         self.sessions.temporary_schemas()
     }
 
+    /// What is known of a role that somebody from there wants to be, as CBOR (`Sessions::role`).
+    pub fn role(&mut self, name: &str, from: &str) -> Vec<u8> {
+        let (sessions, below) = self.split(self.clock.monotonic_ns());
+        sessions.role(&below, name, from)
+    }
+
     // Sessions.
 
     /// A new session behind a door, for a client that comes from there.

@@ -127,6 +127,8 @@ pub trait Leaders {
     fn hlc(&self) -> Timestamp;
     /// What the releases of all members can read (`FEATURES`).
     fn named_by_all(&self) -> u64;
+    /// Bytes of all entries that are applied here, and the newest commit among them.
+    fn position(&self) -> (u64, Timestamp);
 }
 
 /// What a step works with beside its input.

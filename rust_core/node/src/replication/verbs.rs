@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Term, Timestamp};
+use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Term, Timestamp, mutant};
 use phantom_lsm::Engine;
 use phantom_raft::{Elections, Network, Token};
 
@@ -74,8 +74,35 @@ impl Replication {
     /// Hands leadership of a group over as soon as a member misses nothing; nothing is proposed until
     /// then. Where none catches up within an election timeout this node leads on: ask again.
     pub fn leave(&mut self, gid: GroupId) -> std::result::Result<(), Refused> {
+        self.leave_to(gid, NodeId::NONE)
+    }
+
+    /// The same to one member alone; `NONE` is any.
+    pub fn leave_to(&mut self, gid: GroupId, heir: NodeId) -> std::result::Result<(), Refused> {
         self.refuse_while_starting()?;
-        Ok(self.machine.leave(self.clock.monotonic_ns(), gid)?)
+        Ok(self.machine.leave_to(self.clock.monotonic_ns(), gid, heir)?)
+    }
+
+    /// A fresh stamp, if this node has a group's lease at it: no other has led the group by then.
+    pub fn leased_stamp(&mut self, gid: GroupId) -> Option<Timestamp> {
+        if self.links.is_empty() {
+            // There is no other, however late its disk or its election is.
+            return Some(self.hlc());
+        }
+        if self.leader(gid) != self.node() || !self.stamps.is_settled() {
+            return None;
+        }
+        let now = self.clock.monotonic_ns();
+        let stamp = self.stamps.tick(&*self.clock)?;
+        self.machine.look(stamp, self.stamps.uncertainty_ms(now));
+        (self.machine.lease(now, gid, stamp).is_some() || mutant!("primary_without_a_lease"))
+            .then_some(stamp)
+    }
+
+    /// Bytes of all entries that are applied here, and the newest commit among them.
+    pub fn position(&self) -> (u64, Timestamp) {
+        let newest = self.marks.values().map(|mark| mark.newest).max();
+        (self.marks.values().map(|mark| mark.bytes).sum(), newest.unwrap_or_default())
     }
 
     pub(super) fn refuse_while_starting(&self) -> std::result::Result<(), Refused> {

@@ -54,6 +54,10 @@ impl Leaders for Known {
         Timestamp(5)
     }
 
+    fn position(&self) -> (u64, Timestamp) {
+        (0, Timestamp::MIN)
+    }
+
     fn named_by_all(&self) -> u64 {
         crate::FEATURES
     }

@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
+use phantom_sql::system::Usage;
 use phantom_types::Dictionary;
 use phantom_wire::pg::{Admission, Identity};
 
@@ -118,6 +119,12 @@ impl Sessions {
             }
         }
         if let Some(session) = self.live.remove(&id) {
+            if let Some(database) = self.snapshot().database_named(session.pg.database())
+                && !session.pg.role().is_empty()
+            {
+                *self.usage.entry(database.oid).or_default() +=
+                    Usage { open: 0, ..session.pg.usage() };
+            }
             self.has_left |= session.pg.settings().uses_temporary();
             self.by_pid.remove(&session.pg.identity().pid);
         }

@@ -38,11 +38,13 @@ mod transaction;
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, Map, Nanos, NumberIndex, SeededRandom, Set};
 use phantom_sql::catalog::CatalogSnapshot;
+use phantom_sql::system::Usage;
 use phantom_types::Sizes;
 use phantom_wire::pg::{Identity, Outcome, Progress, Request};
 
 use crate::catalog::Catalog;
 use crate::gateway::{self, Gateway, Leaders, Owner};
+use crate::health::Profile;
 use crate::runtime::{Mailbox, Runtime};
 use asked::routes::Routes;
 use plans::PlanCache;
@@ -66,6 +68,8 @@ pub type SessionId = u64;
 pub enum Door {
     /// PostgreSQL's.
     Pg,
+    /// The same for readers: sessions begin read only, and read this node's replicas.
+    PgRead,
 }
 
 pub use asked::SessionEvent;
@@ -142,6 +146,11 @@ pub struct Sessions {
     life: u32,
     /// A session has ended that may have left temporary tables.
     has_left: bool,
+    /// Whether the node is another than the primary.
+    is_standby: bool,
+    profile: Arc<Profile>,
+    /// What sessions have done that have ended, by their databases.
+    usage: Map<u32, Usage>,
 }
 
 impl Sessions {
@@ -181,7 +190,20 @@ impl Sessions {
             own: Map::new(),
             life: 0,
             has_left: false,
+            is_standby: false,
+            profile: Arc::default(),
+            usage: Map::new(),
         }
+    }
+
+    /// Says whether the node is another than the primary.
+    pub fn stand_by(&mut self, is_standby: bool) {
+        self.is_standby = is_standby;
+    }
+
+    /// Takes what the control plane says of the node.
+    pub fn describe(&mut self, profile: Arc<Profile>) {
+        self.profile = profile;
     }
 
     /// Lets volatile functions draw from here.
@@ -242,6 +264,7 @@ impl Sessions {
             let catalog_version = self.catalog_version(id);
             let Some(session) = self.live.get_mut(&id) else { return };
             session.pg.catalog_is(catalog_version);
+            session.pg.stands_by(self.is_standby);
             let progress = session.pg.step(below.wall_us);
             let is_answered =
                 session.timing.stepped(below.now, progress, session.running.is_some());

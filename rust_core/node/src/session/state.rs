@@ -24,6 +24,7 @@ use crate::leader::work::{Call, Staleness, Work};
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own, and no state")]
 pub struct Session {
     pub pg: PgSession,
+    pub door: Door,
     /// The statement that runs.
     pub running: Option<Running>,
     /// The transaction that it is in, once that has done anything that ends with it.
@@ -150,10 +151,11 @@ impl Session {
     /// A new one behind a door.
     pub fn new(door: Door, from: &str, identity: Identity) -> Self {
         let pg = match door {
-            Door::Pg => PgSession::new(identity),
+            Door::Pg | Door::PgRead => PgSession::new(identity),
         };
         Self {
             pg,
+            door,
             running: None,
             transaction: None,
             last_seen: Timestamp::MIN,

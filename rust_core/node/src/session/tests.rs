@@ -34,6 +34,10 @@ impl Leaders for Nobody {
         Timestamp::MIN
     }
 
+    fn position(&self) -> (u64, Timestamp) {
+        (0, Timestamp::MIN)
+    }
+
     fn named_by_all(&self) -> u64 {
         crate::FEATURES
     }

@@ -7,26 +7,36 @@
 //! leader's *permit*, the same word. The old leader leads its term no more, so it reads nothing by
 //! lease in it either (R13). Where no heir catches up within an election timeout the leader stays.
 
-use phantom_base::{ReplicaId, Term, Timestamp, mark, mutant};
+use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 
 use super::{Context, Group, Role};
+use crate::progress::{Progress, State};
 use crate::{Body, ElectionCause, LostWhy, Parting, Refused};
 
 impl Group {
-    /// Leaves leadership to another member as soon as one misses nothing.
+    /// Leaves leadership to another member as soon as that misses nothing: to `heir`, or for `NONE` to any.
     ///
     /// # Errors
     /// Refused unless this replica leads, and if no member is there to lead in its place.
-    pub fn leave(&mut self, cx: &mut Context<'_>) -> Result<(), Refused> {
+    pub fn leave(&mut self, heir: NodeId, cx: &mut Context<'_>) -> Result<(), Refused> {
         if !self.is_leader() {
             return Err(self.not_leader());
         }
-        if !self.has_heir(cx) {
+        if !self.heirs(heir, cx).any(|f| matches!(f.state, State::Replicate(_))) {
             return Err(Refused::NoHeir);
         }
         let Role::Leader(leader) = &mut self.role else { unreachable!("it leads") };
         leader.leaving_since.get_or_insert(cx.now);
+        leader.heir = heir;
         Ok(())
+    }
+
+    fn heirs<'a>(
+        &'a self,
+        wanted: NodeId,
+        cx: &Context<'_>,
+    ) -> impl Iterator<Item = &'a Progress> + use<'a> {
+        self.roomy(cx).filter(move |f| wanted == NodeId::NONE || wanted == f.member.node)
     }
 
     /// Whether proposals are refused since leadership is about to go.
@@ -40,8 +50,9 @@ impl Group {
             return;
         }
         let last = self.log.last();
-        let ready = self.roomy(cx).find(|f| f.matched == last);
-        let heir = ready.expect("it may hand over to somebody").member.replica;
+        let Role::Leader(leader) = &self.role else { unreachable!("it leaves") };
+        let Some(ready) = self.heirs(leader.heir, cx).find(|f| f.matched == last) else { return };
+        let heir = ready.member.replica;
         mark!("leadership_handed_over");
         let served = cx.support.hlc();
         self.broadcast(self.term, &Body::Handover { heir, served }, cx);

@@ -27,6 +27,8 @@ pub struct Leader {
     news_at: Option<Nanos>,
     /// Since when it proposes nothing, to hand over.
     pub(super) leaving_since: Option<Nanos>,
+    /// To whom; `NONE` is whoever misses nothing first.
+    pub(super) heir: NodeId,
     /// Up to when a majority supports it, as far as was known (R12).
     pub(super) expiry: Timestamp,
 }
@@ -60,6 +62,7 @@ impl Group {
             unsent: true,
             news_at: None,
             leaving_since: None,
+            heir: NodeId::NONE,
             expiry: Timestamp::MIN,
         }));
         cx.out.events.push(Event::BecameLeader { gid: self.gid, term: self.term });

@@ -255,7 +255,12 @@ impl Machine {
     /// Hands leadership over as soon as a member misses nothing; until then nothing is proposed. If
     /// none catches up within an election timeout, this node leads on.
     pub fn leave(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
-        self.with(now, gid, Group::leave)
+        self.leave_to(now, gid, NodeId::NONE)
+    }
+
+    /// The same to one member alone; `NONE` is any.
+    pub fn leave_to(&mut self, now: Nanos, gid: GroupId, heir: NodeId) -> Result<(), Refused> {
+        self.with(now, gid, |group, cx| group.leave(heir, cx))
     }
 
     /// Says how much room the node's disk has. Leaders elsewhere hear of it with the next heartbeat.

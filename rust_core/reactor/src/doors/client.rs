@@ -30,13 +30,18 @@ enum Phase {
 /// Reads a client that has said nothing yet. With its first bytes it gets a session, or is told why
 /// not: who has gone before has taken nobody's place. `part` is what it is then, also where the network
 /// loses it in the same moment: a session that was opened is to be closed.
-pub fn greet(part: &mut Part, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+pub fn greet(
+    door: Door,
+    part: &mut Part,
+    socket: &mut Socket,
+    hands: &mut Hands<'_>,
+) -> io::Result<Fate> {
     let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
     if count == 0 {
         return Ok(Fate::Closes(Ending::ClientLeft));
     }
     let Some(core) = hands.core.as_deref_mut() else { return Ok(Fate::Closes(Ending::NoCore)) };
-    match core.open_session(Door::Pg, &socket.address) {
+    match core.open_session(door, &socket.address) {
         Ok(session) => {
             hands.opened = Some(session);
             let mut client = Client::new(session);

@@ -28,7 +28,7 @@ pub enum Ending {
     Malformed(String),
     /// Another node has ended it before its first message was whole.
     Unfinished,
-    /// A question of another node was answered.
+    /// A question of another node, or all of an operator, was answered.
     Answered,
     /// A frame of a peer that cannot be one.
     BadFrame(String),

@@ -3,6 +3,7 @@
 use std::io;
 
 use phantom_base::{Error, Nanos};
+use phantom_node::session;
 
 use super::greeting::Greeting;
 use super::socket::Socket;
@@ -22,6 +23,10 @@ const SAY_NS: Nanos = 60_000_000_000;
 pub enum Kind {
     /// Clients that speak PostgreSQL's protocol.
     Clients,
+    /// The same, whose sessions begin read only.
+    Readers,
+    /// Whoever speaks HTTP.
+    Operators,
     /// Other nodes.
     Peers,
 }
@@ -50,6 +55,7 @@ pub struct Entrance {
     doors: Vec<Door>,
     clients: Room,
     peers: Room,
+    operators: Room,
 }
 
 impl Entrance {
@@ -60,19 +66,21 @@ impl Entrance {
             Room { slots, taken: 0 }
         };
         let (clients, peers) = (room(limits.clients_max), room(limits.peers_max));
-        Self { doors: Vec::new(), clients, peers }
+        Self { doors: Vec::new(), clients, peers, operators: room(limits.operators_max) }
     }
 
     fn room(&mut self, kind: Kind) -> &mut Room {
         match kind {
-            Kind::Clients => &mut self.clients,
+            Kind::Operators => &mut self.operators,
+            Kind::Clients | Kind::Readers => &mut self.clients,
             Kind::Peers => &mut self.peers,
         }
     }
 
     fn is_full(&self, kind: Kind) -> bool {
         let room = match kind {
-            Kind::Clients => self.clients,
+            Kind::Operators => self.operators,
+            Kind::Clients | Kind::Readers => self.clients,
             Kind::Peers => self.peers,
         };
         room.taken >= room.slots
@@ -143,7 +151,7 @@ impl Entrance {
 
     fn of_clients(&mut self) -> impl Iterator<Item = (ListenerId, &mut Door)> {
         let all = self.doors.iter_mut().enumerate();
-        all.filter(|(_, door)| door.kind == Kind::Clients)
+        all.filter(|(_, door)| matches!(door.kind, Kind::Clients | Kind::Readers))
             .map(|(at, door)| (ListenerId(u32::try_from(at).expect("a handful of doors")), door))
     }
 }
@@ -153,7 +161,7 @@ impl Doors {
     pub fn add_door(&mut self, listener: ListenerId, kind: Kind) {
         let doors = &mut self.entrance.doors;
         assert_eq!(listener.0 as usize, doors.len(), "doors are added in the order of sockets");
-        let is_open = kind == Kind::Peers;
+        let is_open = matches!(kind, Kind::Peers | Kind::Operators);
         doors.push(Door { kind, is_wanted: true, is_open, not_before: 0, said_at: None });
     }
 
@@ -200,13 +208,14 @@ impl Doors {
     fn admit(&mut self, mut socket: Socket, kind: Kind, now: Nanos) {
         let id = socket.id;
         // Nothing tells that a new connection can be written to but the word that comes once.
-        let part = if kind == Kind::Peers {
-            socket.deadline = Some(now + self.limits.handshake_ns);
-            Part::Greeting(Greeting::new(None))
-        } else {
-            socket.deadline = Some(now + self.limits.startup_ns);
-            Part::Arrived
+        let Limits { handshake_ns, startup_ns, .. } = self.limits;
+        let (part, patience) = match kind {
+            Kind::Peers => (Part::Greeting(Greeting::new(None)), handshake_ns),
+            Kind::Operators => (Part::Operator(Box::default()), handshake_ns),
+            Kind::Clients => (Part::Arrived(session::Door::Pg), startup_ns),
+            Kind::Readers => (Part::Arrived(session::Door::PgRead), startup_ns),
         };
+        socket.deadline = Some(now + patience);
         self.conns.put(id, Conn { socket, part, is_queued: false });
         self.queue(id);
     }

@@ -20,6 +20,7 @@
 //! entrance   who is let in
 //! security   what is asked of who comes in
 //! client     a client's connection and its session
+//! operators  one of the admin door
 //! greeting   a connection of a peer until it is known what for
 //! link       the streams of a pair of nodes
 //! distrust   handshakes of nodes that failed
@@ -34,6 +35,7 @@ mod ending;
 mod entrance;
 mod greeting;
 mod link;
+mod operators;
 mod reading;
 mod security;
 mod socket;
@@ -46,7 +48,7 @@ use std::io;
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, Map, Nanos, NodeId, Set, sqlstate};
 use phantom_node::core::{Effects, NodeCore};
-use phantom_node::session::SessionId;
+use phantom_node::session::{Door, SessionId};
 
 use crate::net::{ConnId, Net, Ready};
 use crate::slots::Slots;
@@ -58,6 +60,7 @@ use entrance::Entrance;
 pub use entrance::Kind;
 use greeting::Greeting;
 use link::{Links, Stream};
+use operators::{Board, Operator};
 pub use security::Security;
 use socket::Socket;
 pub use turn::{Laps, Turn};
@@ -76,9 +79,11 @@ pub struct Limits {
     pub clients_max: usize,
     /// The same of other nodes.
     pub peers_max: usize,
+    /// The same of the admin door.
+    pub operators_max: usize,
     /// How long a client may take to begin its session.
     pub startup_ns: Nanos,
-    /// How long a connection between nodes may be without being a link.
+    /// How long a connection between nodes may be without being a link, and an operator's without a request.
     pub handshake_ns: Nanos,
     /// How long is waited for a client whose message has ended its session to hear of it.
     pub linger_ns: Nanos,
@@ -92,6 +97,7 @@ impl Default for Limits {
         Self {
             clients_max: 20_000,
             peers_max: 1_024,
+            operators_max: 1_024,
             startup_ns: 60 * S,
             handshake_ns: 5 * S,
             linger_ns: 2 * S,
@@ -102,12 +108,13 @@ impl Default for Limits {
 
 #[derive(Debug)]
 enum Part {
-    /// A client that has said nothing yet.
-    Arrived,
+    /// A client that has said nothing yet, and where it came in.
+    Arrived(Door),
     Client(Client),
     Refused(Refused),
     Greeting(Greeting),
     Stream(Stream),
+    Operator(Box<Operator>),
 }
 
 #[derive(Debug)]
@@ -135,6 +142,7 @@ struct Hands<'a> {
     buffer: &'a mut [u8],
     limits: Limits,
     security: &'a Security,
+    board: &'a mut Board,
     now: Nanos,
     is_draining: bool,
     /// Something went into the core.
@@ -146,6 +154,7 @@ struct Hands<'a> {
 /// All connections of a node.
 pub struct Doors {
     limits: Limits,
+    board: Board,
     security: Security,
     entrance: Entrance,
     conns: Slots<Conn>,
@@ -179,6 +188,7 @@ impl Doors {
         Self {
             limits,
             security: Security::default(),
+            board: Board::default(),
             entrance: Entrance::new(&limits),
             conns: Slots::default(),
             core: None,
@@ -241,6 +251,11 @@ impl Doors {
     /// How many connections have ended, by reason.
     pub fn endings(&self) -> &Endings {
         &self.endings
+    }
+
+    /// How often a balancer was told to send clients here.
+    pub fn invitations(&self) -> u64 {
+        self.board.invitations
     }
 
     /// How many connections there are, how many of them have sessions, and how many links are up.
@@ -315,6 +330,7 @@ impl Doors {
             buffer: &mut self.buffer,
             limits: self.limits,
             security: &self.security,
+            board: &mut self.board,
             now,
             is_draining: self.drain_until.is_some(),
             stirred: false,
@@ -352,7 +368,8 @@ impl Doors {
         let Some(Conn { socket, part, is_queued }) = self.conns.get_mut(id) else { return };
         let wants_bytes = match part {
             Part::Client(client) => client.wants_bytes(),
-            Part::Arrived | Part::Refused(_) => true,
+            Part::Arrived(_) | Part::Refused(_) => true,
+            Part::Operator(operator) => operator.wants_bytes(),
             Part::Greeting(greeting) => greeting.wants_bytes(),
             Part::Stream(stream) => {
                 if stream.holds() {
@@ -363,7 +380,7 @@ impl Doors {
         };
         if socket.has_to_read() && wants_bytes && !*is_queued {
             *is_queued = true;
-            let is_clients = matches!(part, Part::Arrived | Part::Client(_) | Part::Refused(_));
+            let is_clients = !matches!(part, Part::Greeting(_) | Part::Stream(_));
             let queue =
                 if is_clients { &mut self.clients_to_read } else { &mut self.peers_to_read };
             queue.push_back(id);
@@ -438,7 +455,7 @@ impl Doors {
     fn serve(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
         self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
             Part::Client(client) => client.serve(socket, hands),
-            Part::Arrived if hands.is_draining => Ok(Fate::Closes(Ending::Drained)),
+            Part::Arrived(_) if hands.is_draining => Ok(Fate::Closes(Ending::Drained)),
             _ => Ok(Fate::Stays),
         });
     }
@@ -458,11 +475,12 @@ impl Doors {
         let mut has_more = false;
         self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
             Part::Client(client) => client.serve(socket, hands),
-            Part::Arrived => {
+            Part::Arrived(_) => {
                 // What a filter has to say for itself.
                 socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
                 Ok(Fate::Stays)
             }
+            Part::Operator(operator) => operator.serve(socket, hands),
             Part::Refused(refused) => refused.write(socket, hands),
             Part::Greeting(greeting) => greeting.write(socket, hands),
             Part::Stream(stream) => {
@@ -512,7 +530,7 @@ impl Doors {
     fn clients(&self) -> Vec<ConnId> {
         let is_client = |id: &ConnId| {
             let part = self.conns.get(*id).map(|conn| &conn.part);
-            matches!(part, Some(Part::Arrived | Part::Client(_) | Part::Refused(_)))
+            matches!(part, Some(Part::Arrived(_) | Part::Client(_) | Part::Refused(_)))
         };
         self.conns.ids().into_iter().filter(is_client).collect()
     }
@@ -560,7 +578,7 @@ impl Doors {
                     self.events.push_back(Event::LinkDown(peer, link, why.to_string()));
                 }
             }
-            Part::Arrived | Part::Refused(_) | Part::Greeting(_) => {}
+            Part::Arrived(_) | Part::Refused(_) | Part::Operator(_) | Part::Greeting(_) => {}
         }
     }
 

@@ -74,7 +74,8 @@ impl Doors {
         self.step(net, now, id, |Conn { socket, part, is_queued }, hands| {
             *is_queued = false;
             match part {
-                Part::Arrived => client::greet(part, socket, hands),
+                Part::Operator(operator) => operator.read(socket, hands),
+                Part::Arrived(door) => client::greet(*door, part, socket, hands),
                 Part::Client(client) => client.read(socket, hands),
                 Part::Refused(refused) => refused.read(socket, hands),
                 Part::Greeting(greeting) => greeting.read(socket, hands),

@@ -32,7 +32,8 @@ impl Security {
     pub(super) fn filter(&self, kind: Kind) -> Filter {
         match (&self.certificates, kind) {
             (None, _) => Filter::Plain,
-            (Some(certificates), Kind::Clients) => Filter::knock(certificates),
+            (Some(certificates), Kind::Clients | Kind::Readers) => Filter::knock(certificates),
+            (Some(certificates), Kind::Operators) => Filter::http(certificates),
             (Some(certificates), Kind::Peers) => Filter::tls(certificates.peer_side()),
         }
     }

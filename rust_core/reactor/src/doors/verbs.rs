@@ -31,11 +31,25 @@ impl Doors {
             Verb::Close(id) => {
                 let is_client = matches!(
                     self.conns.get(id),
-                    Some(Conn { part: Part::Arrived | Part::Client(_) | Part::Refused(_), .. })
+                    Some(Conn { part: Part::Arrived(_) | Part::Client(_) | Part::Refused(_), .. })
                 );
                 if !is_client {
                     self.close(net, id, &Ending::Unwanted, now);
                 }
+            }
+            Verb::Respond(id, response) => {
+                if let Some(Conn { socket, part: Part::Operator(operator), .. }) =
+                    self.conns.get_mut(id)
+                {
+                    operator.resume(socket, &response);
+                    self.write_one(net, id, now);
+                }
+            }
+            Verb::Describe(profile) => {
+                if let Some(core) = &mut self.core {
+                    core.describe(profile.clone());
+                }
+                (self.board.profile, self.board.described_at) = (profile, now);
             }
             Verb::Cut(peer) => self.link_down(net, peer, &Ending::Unwanted, now),
             Verb::OpenClients => self.entrance.open_clients(),
@@ -87,8 +101,11 @@ impl Doors {
             }
             // What these refuse is in the status: who leads, and since when.
             Verb::Campaign(groups) => drop(core.replication().campaign(&groups, true)),
-            Verb::Leave(token, group) => {
-                let goes = core.replication().leave(group).is_ok();
+            Verb::Role(token, name, from) => {
+                self.events.push_back(Event::Ended(token, core.role(&name, &from)));
+            }
+            Verb::Leave(token, group, heir) => {
+                let goes = core.replication().leave_to(group, heir).is_ok();
                 self.events.push_back(told(token, goes));
             }
             Verb::Look(token) => self.events.push_back(told(token, true)),

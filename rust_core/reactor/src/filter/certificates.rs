@@ -53,6 +53,7 @@ pub struct Certificates {
     end_point: Option<Vec<u8>>,
     time: Arc<Time>,
     clients: Arc<ServerConfig>,
+    operators: Arc<ServerConfig>,
     peers: Arc<ServerConfig>,
     dials: Arc<ClientConfig>,
 }
@@ -98,6 +99,7 @@ impl Certificates {
             Ok::<_, Error>(config)
         };
         let mut clients = server(both, nodes.of_clients()?)?;
+        let operators = Arc::new(clients.clone());
         clients.alpn_protocols = vec![POSTGRESQL.to_vec()];
         let peers = server(&[&version::TLS13], Arc::new(nodes.clone()))?;
         let mut dials =
@@ -112,7 +114,7 @@ impl Certificates {
         dials.resumption = Resumption::disabled();
         dials.enable_sni = false;
         let (clients, peers, dials) = (Arc::new(clients), Arc::new(peers), Arc::new(dials));
-        Ok(Self { own, end_point, time, clients, peers, dials })
+        Ok(Self { own, end_point, time, clients, operators, peers, dials })
     }
 
     /// Whom the node's own certificate names.
@@ -129,6 +131,11 @@ impl Certificates {
     pub fn client_side(&self) -> Tls {
         let connection = ServerConnection::new(Arc::clone(&self.clients)).expect(CONFIGURED);
         Tls::showing(connection, self.end_point.clone())
+    }
+
+    /// The node's side of a connection of the admin door.
+    pub fn operator_side(&self) -> Tls {
+        Tls::new(ServerConnection::new(Arc::clone(&self.operators)).expect(CONFIGURED))
     }
 
     /// The node's side of a connection that a peer has dialled.

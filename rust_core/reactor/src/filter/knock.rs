@@ -1,9 +1,9 @@
-//! The first bytes of a PostgreSQL client, which say whether it encrypts.
+//! The first bytes of a client, which say whether it encrypts.
 //!
 //! Clients ask before they begin (SSLRequest), or begin with TLS at once, as those of PostgreSQL 17 can
 //! (first byte 0x16). What is neither goes to the session as it came: a startup packet, a cancellation,
 //! or the question for another encryption (GSSENCRequest), which the session declines; then the client
-//! may ask for this one.
+//! may ask for this one. Who speaks HTTP asks nothing.
 
 use std::sync::Arc;
 
@@ -34,16 +34,30 @@ pub enum Said {
 #[derive(Debug)]
 pub struct Knock {
     heard: Vec<u8>,
+    is_http: bool,
     certificates: Arc<Certificates>,
 }
 
 impl Knock {
     pub fn new(certificates: &Arc<Certificates>) -> Self {
-        Self { heard: Vec::new(), certificates: Arc::clone(certificates) }
+        Self { heard: Vec::new(), is_http: false, certificates: Arc::clone(certificates) }
+    }
+
+    pub fn http(certificates: &Arc<Certificates>) -> Self {
+        Self { is_http: true, ..Self::new(certificates) }
     }
 
     /// Takes its next bytes.
     pub fn hear(&mut self, bytes: &[u8]) -> Said {
+        if self.is_http {
+            return match bytes.first() {
+                None => Said::Nothing,
+                Some(&TLS) => {
+                    Said::Tls(Box::new(self.certificates.operator_side()), bytes.to_vec())
+                }
+                Some(_) => Said::Plain(bytes.to_vec()),
+            };
+        }
         self.heard.extend_from_slice(bytes);
         if self.heard.first() == Some(&TLS) {
             let mut tls = self.tls();

@@ -11,7 +11,7 @@
 //!   must not be read as if they had been (CVE-2021-23214).
 //!
 //! ```text
-//! knock          the first bytes of a PostgreSQL client, which say whether it encrypts
+//! knock          the first bytes of a client, which say whether it encrypts
 //! tls            one encrypted connection
 //! certificates   files of a node become what connections are made with
 //! identity       whom a certificate names
@@ -47,6 +47,11 @@ impl Filter {
     /// A client at a door with certificates.
     pub fn knock(certificates: &Arc<Certificates>) -> Self {
         Self::Knock(Knock::new(certificates))
+    }
+
+    /// The same who speaks HTTP: with TLS from its first byte, or without.
+    pub fn http(certificates: &Arc<Certificates>) -> Self {
+        Self::Knock(Knock::http(certificates))
     }
 
     /// A connection that is encrypted from its first byte.

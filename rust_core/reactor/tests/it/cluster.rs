@@ -7,6 +7,7 @@
 //! - After each turn the Raft machines are asked whether they are sound.
 //! - A node that wants to sleep is at rest: a second turn at once finds nothing to do.
 //! - No link ends for a message that no member may send.
+//! - Before and after each turn a node is asked for `/primary`: no two are it at one time of their clocks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 pub use crate::clock::MS;
 use crate::clock::NodeClock;
 use crate::control::{self, Control};
+use crate::primaries::Primaries;
 use crate::trouble::Troubled;
 
 /// The directory of every node, on its own disk.
@@ -37,6 +39,7 @@ pub const DIR: &str = "data";
 const CLUSTER: u64 = 0x0057_A7E0;
 pub const PG: u16 = 5432;
 pub const PEER: u16 = 7432;
+pub const ADMIN: u16 = 8008;
 /// With less than this on its disk a write of a node may fail.
 const FULL: u64 = 1 << 20;
 /// How long anything may take while there is no trouble.
@@ -108,6 +111,7 @@ pub struct Cluster {
     time: Arc<AtomicU64>,
     trace: u64,
     last_token: u64,
+    pub primaries: Primaries,
 }
 
 impl Cluster {
@@ -180,6 +184,7 @@ impl Cluster {
             time,
             trace,
             last_token,
+            primaries: Primaries::default(),
         }
     }
 
@@ -287,6 +292,7 @@ impl Cluster {
         let mut doors = Doors::new(limits);
         doors.add_door(node.sockets.listen(PG), Kind::Clients);
         doors.add_door(node.sockets.listen(PEER), Kind::Peers);
+        doors.add_door(node.sockets.listen(ADMIN), Kind::Operators);
         doors.attach(core);
         let control = Control::new(n, self.plan.nodes, incarnation, random.fork(3));
         let (verbs, wakes_at, written) = (vec![Verb::OpenClients], now, Map::new());
@@ -386,6 +392,8 @@ impl Cluster {
         if !worked && ready.is_empty() && up.verbs.is_empty() && at < up.wakes_at {
             return Ok(());
         }
+        // One that was paused has heard nothing yet.
+        self.primaries.ask(*id, core);
         let verbs = std::mem::take(&mut up.verbs);
         let turn = up.doors.turn(sockets, &ready, verbs, at)?;
         let mut sleep_ns = turn.sleep_ns;
@@ -396,6 +404,7 @@ impl Cluster {
         }
         up.wakes_at = at.saturating_add(sleep_ns);
         let core = up.doors.core().expect("it was attached");
+        self.primaries.ask(*id, core);
         let broken = core.replication().check();
         assert!(broken.is_empty(), "{broken:#?}");
         let is_full = core.replication().disk().is_short();

@@ -9,6 +9,7 @@
 //! encrypted   the same with certificates, and who is let in by them
 //! decided     how often the control plane is asked where a query runs
 //! links       what a pair of nodes may
+//! primaries   who answers `/primary`, and the admin door
 //! chaos       drawn trouble on every socket
 //! slow        what is told of statements that take long
 //! sockets     the thread, on the machine's sockets
@@ -29,6 +30,7 @@ mod decided;
 mod doors;
 mod encrypted;
 mod links;
+mod primaries;
 mod schema;
 #[path = "../../../node/tests/kit/seeds.rs"]
 mod seeds;

@@ -207,12 +207,7 @@ impl Binder<'_> {
                 if let Some(table) = self.context.catalog.table(&of.0, &of.1) {
                     // Where one stands that is not there, nobody is told.
                     let is_absent = |error: &Error| error.sqlstate == sqlstate::UNDEFINED_COLUMN;
-                    let added = before.iter().filter_map(|action| match action {
-                        Action::AddColumn { column, .. } => Some(column),
-                        _ => None,
-                    });
-                    let columns: Vec<Column> = table.columns.iter().chain(added).cloned().collect();
-                    self.key_columns(&columns, &key).map_err(|error| {
+                    self.key_columns(&columns_after(table, before), &key).map_err(|error| {
                         if is_absent(&error) { error.with_position(0) } else { error }
                     })?;
                 }
@@ -316,6 +311,15 @@ impl Binder<'_> {
         format::write_binary(&value, &mut missing);
         Ok((column, Some(missing), found, sequence))
     }
+}
+
+/// The columns of a table, and those that some actions add.
+fn columns_after(table: &Table, actions: &[Action]) -> Vec<Column> {
+    let added = actions.iter().filter_map(|action| match action {
+        Action::AddColumn { column, .. } => Some(column),
+        _ => None,
+    });
+    table.columns.iter().chain(added).cloned().collect()
 }
 
 /// `SetNotNull` as it is said: `SET NOT NULL`.

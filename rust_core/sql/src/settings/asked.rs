@@ -17,13 +17,21 @@ const SET_CONFIG: u32 = 2078;
 /// What `pg_settings` shows of one.
 pub(crate) const RAW: u32 = 9063;
 /// What a session is asked about itself, by the OIDs of `pg_backend_pid()`, `pg_conf_load_time()`,
-/// `pg_postmaster_start_time()`, `txid_current()` and `phantom_session_token()`.
-const FACTS: [(u32, Fact); 5] = [
+/// `pg_postmaster_start_time()`, `txid_current()` and `phantom_session_token()`; then about its node, by
+/// `pg_is_in_recovery()`, `pg_current_wal_lsn()` and their like.
+const FACTS: [(u32, Fact); 12] = [
     (2026, Fact::Pid),
     (2034, Fact::Start),
     (2560, Fact::Start),
     (2943, Fact::Transaction),
     (9065, Fact::Token),
+    (3810, Fact::IsStandby),
+    (2849, Fact::Position),
+    (2852, Fact::Position),
+    (3330, Fact::Position),
+    (3820, Fact::Position),
+    (3821, Fact::Position),
+    (3830, Fact::LastCommit),
 ];
 const CURRVAL: u32 = 1575;
 const LASTVAL: u32 = 2559;
@@ -41,6 +49,12 @@ pub enum Fact {
     Transaction,
     /// The newest commit that it has seen, for `phantom.session_token` of another.
     Token,
+    /// 1 unless its node is the primary.
+    IsStandby,
+    /// Bytes of entries that its node has applied.
+    Position,
+    /// When the last commit was that its node has applied, as `Start`; 0 if there was none.
+    LastCommit,
 }
 
 /// What a statement wants of its session's settings; answered with the setting's value.
@@ -158,6 +172,9 @@ impl Asked<'_> {
         let known = (self.session)(Wish::Know(fact.expect("the caller has found it")))?;
         let known: i64 = known.parse().expect("facts are numbers");
         let value = match ty {
+            TypeId::BOOL => Datum::Bool(known != 0),
+            TypeId::PG_LSN => Datum::Lsn(known.cast_unsigned()),
+            TypeId::TIMESTAMPTZ if known == 0 => Datum::Null,
             TypeId::TIMESTAMPTZ => Datum::TimestampTz(known),
             TypeId::INT4 => Datum::Int4(known as i32),
             _ => Datum::Int8(known),

@@ -8,6 +8,13 @@ use super::{Settings, known};
 use crate::catalog::FIRST_DATABASE;
 
 impl Settings {
+    /// Says whether the session's node is another than the primary; between transactions, so that none takes it back.
+    pub fn stand_by(&mut self, is_standby: bool) {
+        for values in [&mut self.values, &mut self.startup] {
+            values.insert("in_hot_standby".into(), if is_standby { "on" } else { "off" }.into());
+        }
+    }
+
     /// The name of the session's database.
     pub fn database(&self) -> &Arc<str> {
         &self.database.0

@@ -6,7 +6,7 @@
 //! storage    how a query reads them   functions    functions and operators
 //! numbers    OIDs of keys             cluster      schemas, the database, roles
 //! sequences  sequences and defaults    information  information_schema
-//! live       what happens now: sessions, locks
+//! live       what happens now: sessions, locks, replicas
 //! ```
 //!
 //! - They have descriptors and no rows that are stored: a query that reads one has its rows made from the
@@ -33,6 +33,8 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_types::{Definition, Dictionary, EncodedRows};
 
+pub use live::databases::{DATABASES, Usage, databases};
+pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
 pub use live::{ACTIVITY, Activity, LOCKS, LockedBy, ShownLock, activity, is_live, locks};
 pub(crate) use numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
 pub use relations::{NOBODYS, named, relation};

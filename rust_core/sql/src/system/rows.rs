@@ -2,7 +2,7 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_types::{Array, Column, Datum, TypeId};
+use phantom_types::{Array, Column, Datum, Interval, TypeId};
 
 use super::relations::Relation;
 
@@ -44,6 +44,10 @@ impl Cell<'_> {
                 TypeId::INT2 => Datum::Int2(i16::try_from(number).expect(FITS)),
                 TypeId::INT4 => Datum::Int4(i32::try_from(number).expect(FITS)),
                 TypeId::INT8 => Datum::Int8(number),
+                TypeId::PG_LSN => Datum::Lsn(number.cast_unsigned()),
+                TypeId::INTERVAL => {
+                    Datum::Interval(Interval { months: 0, days: 0, micros: number })
+                }
                 TypeId::TIMESTAMPTZ => Datum::TimestampTz(number),
                 TypeId::FLOAT4 => Datum::Float4(i16::try_from(number).expect(FITS).into()),
                 _ => Datum::Registered(ty, u32::try_from(number).expect(FITS)),

@@ -168,7 +168,7 @@ const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (10_028, "name_ops", 1994, TypeId::NAME),
     (10_032, "oidvector_ops", 1991, TypeId::OIDVECTOR),
     (10_038, "time_ops", 1996, TypeId::TIME),
-    (10_065, "uuid_ops", 2968, TypeId::UUID),
+    (10_065, "uuid_ops", 2968, TypeId::UUID),(10_067, "pg_lsn_ops", 3253, TypeId::PG_LSN),
     (10_069, "enum_ops", 3522, TypeId::ANYENUM),
     (10_088, "jsonb_ops", 4033, TypeId::JSONB),
 ];
@@ -251,6 +251,7 @@ pub fn pg_amproc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             TypeId::BYTEA => 1954,
             TypeId::TIMESTAMP => 2045,
             TypeId::UUID => 2960,
+            TypeId::PG_LSN => 3251,
             TypeId::ANYENUM => 3514,
             TypeId::JSONB => 4044,
             _ => continue,

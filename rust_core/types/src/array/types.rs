@@ -64,6 +64,7 @@ arrays! {
     REGCLASS_ARRAY = 2210 of REGCLASS, "_regclass", "regclass[]";
     REGTYPE_ARRAY = 2211 of REGTYPE, "_regtype", "regtype[]";
     UUID_ARRAY = 2951 of UUID, "_uuid", "uuid[]";
+    PG_LSN_ARRAY = 3221 of PG_LSN, "_pg_lsn", "pg_lsn[]";
     JSONB_ARRAY = 3807 of JSONB, "_jsonb", "jsonb[]";
     REGNAMESPACE_ARRAY = 4090 of REGNAMESPACE, "_regnamespace", "regnamespace[]";
     REGROLE_ARRAY = 4097 of REGROLE, "_regrole", "regrole[]";

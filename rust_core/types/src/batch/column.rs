@@ -32,6 +32,8 @@ pub enum Values {
     Bytes(Vec<Arc<[u8]>>),
     /// `uuid`
     Uuid(Vec<[u8; 16]>),
+    /// `pg_lsn`
+    Lsn(Vec<u64>),
     /// `date`, in days since 2000-01-01
     Date(Vec<i32>),
     /// `timestamptz`, in microseconds since 2000-01-01 UTC
@@ -76,6 +78,7 @@ macro_rules! each {
             Values::Text($v) | Values::Padded($v) | Values::Json($v) => $body,
             Values::Bytes($v) => $body,
             Values::Uuid($v) => $body,
+            Values::Lsn($v) => $body,
             Values::Array($v) => $body,
             Values::Jsonb($v) => $body,
         }
@@ -105,6 +108,7 @@ macro_rules! map_each {
             Values::Json($t) => Values::Json($text),
             Values::Bytes($v) => Values::Bytes($body),
             Values::Uuid($v) => Values::Uuid($body),
+            Values::Lsn($v) => Values::Lsn($body),
             Values::Array($v) => Values::Array($body),
             Values::Jsonb($v) => Values::Jsonb($body),
         }
@@ -123,6 +127,7 @@ impl Values {
             TypeId::NUMERIC => Self::Numeric(Vec::with_capacity(rows)),
             TypeId::BYTEA => Self::Bytes(Vec::with_capacity(rows)),
             TypeId::UUID => Self::Uuid(Vec::with_capacity(rows)),
+            TypeId::PG_LSN => Self::Lsn(Vec::with_capacity(rows)),
             TypeId::DATE => Self::Date(Vec::with_capacity(rows)),
             TypeId::TIMESTAMPTZ => Self::TimestampTz(Vec::with_capacity(rows)),
             TypeId::TIME => Self::Time(Vec::with_capacity(rows)),
@@ -174,6 +179,7 @@ impl Values {
                 to.extend_from_slice(from);
             }
             (Self::Uuid(to), Self::Uuid(from)) => to.extend_from_slice(from),
+            (Self::Lsn(to), Self::Lsn(from)) => to.extend_from_slice(from),
             (Self::Array(to), Self::Array(from)) => to.extend_from_slice(from),
             _ => unreachable!("columns of one type have values of one kind"),
         }
@@ -197,6 +203,7 @@ impl Values {
             Self::Text(values) | Self::Padded(values) | Self::Json(values) => values.push(""),
             Self::Bytes(values) | Self::Jsonb(values) => values.push(Arc::default()),
             Self::Uuid(values) => values.push([0; 16]),
+            Self::Lsn(values) => values.push(0),
             Self::Array(values) => values.push(Arc::new(Array::empty(TypeId::UNKNOWN))),
         }
     }
@@ -315,6 +322,7 @@ impl Column {
             Values::Text(values) => ValueRef::Text(values.get(row)),
             Values::Bytes(values) => ValueRef::Bytes(&values[row]),
             Values::Uuid(values) => ValueRef::Uuid(values[row]),
+            Values::Lsn(values) => ValueRef::Lsn(values[row]),
             Values::Date(values) => ValueRef::Date(values[row]),
             Values::TimestampTz(values) => ValueRef::TimestampTz(values[row]),
             Values::Time(values) => ValueRef::Time(values[row]),
@@ -358,6 +366,7 @@ impl Column {
             (Values::Bytes(values), Datum::Bytes(value))
             | (Values::Jsonb(values), Datum::Jsonb(value)) => values.push(Arc::clone(value)),
             (Values::Uuid(values), Datum::Uuid(value)) => values.push(*value),
+            (Values::Lsn(values), Datum::Lsn(value)) => values.push(*value),
             (Values::Array(values), Datum::Array(value)) if value.ty() == self.ty => {
                 values.push(Arc::clone(value));
             }
@@ -504,6 +513,7 @@ impl Column {
                 values.iter().map(|bytes| bytes.len() + 16).sum()
             }
             Values::Uuid(values) => values.len() * 16,
+            Values::Lsn(values) => values.len() * 8,
             Values::Array(values) => values.iter().map(|array| array.size_bytes() + 16).sum(),
         };
         values + self.nulls.size_bytes()

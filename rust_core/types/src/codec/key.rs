@@ -15,6 +15,7 @@
 //! "char"          01 | 1 byte
 //! float4, float8  01 | 8 bytes                           sign bit turned; all bits if negative
 //! uuid            01 | 16 bytes
+//! pg_lsn          as the integer that is 2^63 less
 //! bytea           01 | bytes, FF behind each 00 | 00 00
 //! text            bytes | 00                             UTF-8 holds no 00 and no FF; without the
 //!                                                        blanks at the end of a character(n)
@@ -115,6 +116,7 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         }
         ValueRef::Float4(value) => encode_float(value.into(), out),
         ValueRef::Float8(value) => encode_float(value, out),
+        ValueRef::Lsn(value) => encode_integer(i64::MIN.wrapping_add_unsigned(value), out),
         ValueRef::Uuid(value) => {
             out.push(UUID);
             out.extend_from_slice(&value);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! fixed     bool and "char" 1 byte, int2 2, int4, float4, oid (by itself or as regclass and its like) and date 4, int8, float8, time,
-//!           timestamp and timestamptz 8, uuid 16, interval 16 (microseconds i64, days i32, months i32)
+//!           timestamp, timestamptz and pg_lsn 8, uuid 16, interval 16 (microseconds i64, days i32, months i32)
 //! variable  text (with the blanks of character(n)) and bytea as they are, numeric as
 //!           `numeric::binary` draws it, arrays as `array` does, json as text, jsonb as `json` draws it
 //! ```
@@ -20,9 +20,12 @@ pub(super) fn fixed_width(ty: TypeId) -> Option<usize> {
         TypeId::INT2 => Some(2),
         TypeId::INT4 | TypeId::FLOAT4 | TypeId::OID | TypeId::DATE => Some(4),
         _ if ty.is_registered() => Some(4),
-        TypeId::INT8 | TypeId::FLOAT8 | TypeId::TIME | TypeId::TIMESTAMP | TypeId::TIMESTAMPTZ => {
-            Some(8)
-        }
+        TypeId::INT8
+        | TypeId::FLOAT8
+        | TypeId::TIME
+        | TypeId::TIMESTAMP
+        | TypeId::TIMESTAMPTZ
+        | TypeId::PG_LSN => Some(8),
         TypeId::UUID | TypeId::INTERVAL => Some(16),
         TypeId::NUMERIC | TypeId::BYTEA | TypeId::BPCHAR | TypeId::JSON | TypeId::JSONB => None,
         _ if ty.is_text() || ty.is_array() => None,
@@ -54,6 +57,7 @@ pub(super) fn write_fixed(value: ValueRef<'_>, width: usize, out: &mut Vec<u8>) 
             out.extend_from_slice(&value.to_le_bytes());
         }
         ValueRef::Float4(value) => out.extend_from_slice(&value.to_bits().to_le_bytes()),
+        ValueRef::Lsn(value) => out.extend_from_slice(&value.to_le_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
         ValueRef::Float8(value) => out.extend_from_slice(&value.to_bits().to_le_bytes()),
         ValueRef::Null => out.resize(out.len() + width, 0),
@@ -87,6 +91,7 @@ pub(super) fn read_fixed(ty: TypeId, bytes: &[u8]) -> Datum {
             days: (both >> 64) as i32,
             months: (both >> 96) as i32,
         }),
+        TypeId::PG_LSN => Datum::Lsn(value),
         TypeId::UUID => Datum::Uuid(whole),
         TypeId::CHAR => Datum::Char(value as u8),
         TypeId::OID => Datum::Oid(value as u32),

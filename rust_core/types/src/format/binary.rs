@@ -85,6 +85,7 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
             out.extend_from_slice(value.as_bytes());
         }
         ValueRef::Bytes(value) => out.extend_from_slice(value),
+        ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
         ValueRef::Array(value) => {
             array::write_binary(value, out, |element, out| write_binary(element, out));
@@ -142,6 +143,7 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
             let fitted = fit_bpchar(validate_utf8(bytes)?, typmod, false)?;
             return Ok(Datum::Padded(fitted.into()));
         }
+        TypeId::PG_LSN => Datum::Lsn(u64::from_be_bytes(reader.array().map_err(short)?)),
         TypeId::UUID => Datum::Uuid(reader.array().map_err(short)?),
         TypeId::BYTEA => return Ok(Datum::Bytes(bytes.into())),
         _ if ty.is_array() => {

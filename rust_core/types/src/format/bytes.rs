@@ -1,4 +1,4 @@
-//! bytea and uuid as text.
+//! bytea, uuid and `pg_lsn` as text.
 
 use std::fmt::Write as _;
 
@@ -105,6 +105,20 @@ pub(super) fn write_uuid(uuid: [u8; 16], out: &mut String) {
         }
         write_hex(&uuid[part.0..part.1], out);
     }
+}
+
+pub(super) fn write_lsn(lsn: u64, out: &mut String) {
+    write!(out, "{:X}/{:X}", lsn >> 32, lsn as u32).expect("a String takes every write");
+}
+
+/// Reads two halves of up to eight digits, with a slash between them.
+pub(super) fn parse_lsn(text: &str) -> Result<u64> {
+    let half = |digits: &str| {
+        let is_plain = digits.len() <= 8 && digits.bytes().all(|it| it.is_ascii_hexdigit());
+        u64::from_str_radix(digits, 16).ok().filter(|_| is_plain)
+    };
+    let read = text.split_once('/').and_then(|(high, low)| Some(half(high)? << 32 | half(low)?));
+    read.ok_or_else(|| invalid_input(TypeId::PG_LSN, text))
 }
 
 /// Reads 32 digits, with a hyphen behind any four, and braces around them or not.

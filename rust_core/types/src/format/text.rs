@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::TO_STRING;
-use super::bytes::{parse_bytes, parse_uuid, write_bytes, write_uuid};
+use super::bytes::{parse_bytes, parse_lsn, parse_uuid, write_bytes, write_lsn, write_uuid};
 use super::float::{parse_real, write_real};
 use super::{is_space, parse_float, write_float};
 use crate::array;
@@ -36,6 +36,7 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
         ValueRef::Jsonb(value) => json::write_text(Json::new(value), out),
         ValueRef::Registered(ty, oid) => registered::write((ty, oid), &format.names, out),
         ValueRef::Bytes(value) => write_bytes(value, format.bytea_output, out),
+        ValueRef::Lsn(value) => write_lsn(value, out),
         ValueRef::Uuid(value) => write_uuid(value, out),
         ValueRef::Date(days) => write_date(days, format, out),
         ValueRef::TimestampTz(micros) => write_instant(micros, format, out),
@@ -81,6 +82,7 @@ pub fn read_literal(
         TypeId::TEXT | TypeId::UNKNOWN => Datum::text(text),
         TypeId::VOID => Datum::text(""),
         TypeId::BYTEA => Datum::Bytes(parse_bytes(text)?.into()),
+        TypeId::PG_LSN => Datum::Lsn(parse_lsn(text)?),
         TypeId::UUID => Datum::Uuid(parse_uuid(text)?),
         TypeId::DATE => Datum::Date(read_date(text, today())?),
         TypeId::TIMESTAMPTZ => {

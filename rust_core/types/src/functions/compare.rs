@@ -6,8 +6,8 @@ use super::datetime::{
     compare_date_timestamp, compare_date_timestamptz, compare_timestamp_timestamptz,
 };
 use super::lanes::{
-    Bool, Bytes, Char, Date, Decimal, Float4, Float8, Int2, Int4, Int8, Kind, Oid, Padded, Span,
-    Text, Time, Timestamp, TimestampTz, Uuid, binary, by_row, map2,
+    Bool, Bytes, Char, Date, Decimal, Float4, Float8, Int2, Int4, Int8, Kind, Lsn, Oid, Padded,
+    Span, Text, Time, Timestamp, TimestampTz, Uuid, binary, by_row, map2,
 };
 use crate::Kernel;
 use crate::datum::{compare_floats, unpadded};
@@ -50,6 +50,7 @@ six!(by_row: Char, Char, |a, b| a.cmp(&b), CHAREQ CHARNE CHARLT CHARLE CHARGT CH
 // Labels of enumerated types are compared by their positions.
 six!(binary: Oid, Oid, |a, b| a.cmp(&b), OIDEQ OIDNE OIDLT OIDLE OIDGT OIDGE);
 six!(by_row: Bytes, Bytes, |a, b| a.cmp(b), BYTEAEQ BYTEANE BYTEALT BYTEALE BYTEAGT BYTEAGE);
+six!(binary: Lsn, Lsn, |a, b| a.cmp(&b), LSN_EQ LSN_NE LSN_LT LSN_LE LSN_GT LSN_GE);
 six!(binary: Uuid, Uuid, |a, b| a.cmp(&b), UUID_EQ UUID_NE UUID_LT UUID_LE UUID_GT UUID_GE);
 six!(binary: Decimal, Decimal, |a, b| a.compare(b),
      NUMERIC_EQ NUMERIC_NE NUMERIC_LT NUMERIC_LE NUMERIC_GT NUMERIC_GE);

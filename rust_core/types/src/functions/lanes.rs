@@ -105,6 +105,7 @@ native!(
     Float4(Float4, f32, FLOAT4),
     Float8(Float8, f64, FLOAT8),
     Uuid(Uuid, [u8; 16], UUID),
+    Lsn(Lsn, u64, PG_LSN),
     Date(Date, i32, DATE),
     TimestampTz(TimestampTz, i64, TIMESTAMPTZ),
     Timestamp(Timestamp, i64, TIMESTAMP),

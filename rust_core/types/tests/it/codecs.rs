@@ -53,6 +53,7 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::BYTEA => prop::collection::vec(prop::sample::select(vec![0, 1, 254, 255]), 0..6)
             .prop_map(|bytes| Datum::Bytes(bytes.into()))
             .boxed(),
+        TypeId::PG_LSN => any::<u64>().prop_map(Datum::Lsn).boxed(),
         TypeId::UUID => any::<[u8; 16]>().prop_map(Datum::Uuid).boxed(),
         TypeId::VOID => Just(Datum::Text("".into())).boxed(),
         TypeId::BPCHAR => "[a-c ]{0,6}".prop_map(|text| Datum::Padded(text.into())).boxed(),

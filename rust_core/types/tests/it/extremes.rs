@@ -39,6 +39,7 @@ fn numerics() -> Vec<Datum> {
 }
 
 /// Values of a type at its ends, at zero, and around what conversions round to.
+#[allow(clippy::too_many_lines, reason = "a table, with a row for each type")]
 fn extremes(ty: TypeId) -> Vec<Datum> {
     match ty {
         TypeId::BOOL => [false, true].map(Datum::Bool).into(),
@@ -60,6 +61,7 @@ fn extremes(ty: TypeId) -> Vec<Datum> {
         TypeId::BYTEA => {
             [&b""[..], b"\0", b"\xff%_\\", &[7; 100]].map(|bytes| Datum::Bytes(bytes.into())).into()
         }
+        TypeId::PG_LSN => [0, u64::MAX].map(Datum::Lsn).into(),
         TypeId::UUID => [[0; 16], [0xFF; 16]].map(Datum::Uuid).into(),
         TypeId::BPCHAR => ["", " ", "a  ", "%"].map(|text| Datum::Padded(text.into())).into(),
         TypeId::CHAR => [0, b'a', 0xFF].map(Datum::Char).into(),

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Severity};
 use phantom_sql::settings::Settings;
+use phantom_sql::system::Usage;
 
 use phantom_types::{Dictionary, EvalContext};
 
@@ -15,7 +16,7 @@ use super::message::{Outcome, Progress, Request};
 use super::portals::{ByName, Portal, Statement};
 use super::startup::{Admission, Entering};
 use super::steps::{Clearing, Steps};
-use super::transaction::Transaction;
+use super::transaction::{Standby, Transaction};
 
 /// Output beyond which a step stops until some is taken, in bytes.
 const OUT_BYTES_MAX: usize = 256 << 10;
@@ -81,6 +82,9 @@ pub struct PgSession {
     /// When the first message came since the client was last told that a transaction may begin.
     pub(super) transaction_time: Option<i64>,
     pub(super) transaction: Transaction,
+    pub(super) standby: Standby,
+    /// Its transactions so far.
+    pub(super) usage: Usage,
 }
 
 impl PgSession {
@@ -118,6 +122,8 @@ impl PgSession {
             statement_time: 0,
             transaction_time: None,
             transaction: Transaction::default(),
+            standby: Standby::default(),
+            usage: Usage::default(),
         }
     }
 
@@ -348,14 +354,6 @@ impl PgSession {
             Frontend::Flush => self.sendable = self.out.len(),
             // PostgreSQL ignores COPY messages outside of COPY, which a client sends after an error.
             Frontend::CopyData(_) | Frontend::CopyDone | Frontend::CopyFail(_) => {}
-        }
-    }
-
-    /// The next transaction begins, if none is under way.
-    pub(super) fn begin_transaction(&mut self) {
-        if self.transaction_time.is_none() {
-            self.transaction_time = Some(self.now);
-            self.settings.begin_transaction();
         }
     }
 

@@ -14,6 +14,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Severity, SqlState, sqlstate};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, Utility};
+use phantom_sql::system::Usage;
 use phantom_types::Datum;
 
 use super::activity::After;
@@ -42,6 +43,8 @@ pub(super) struct Transaction {
     is_known: bool,
     /// The next one begins with its end, as it did itself (AND CHAIN).
     chains: bool,
+    /// Nothing of it has happened.
+    is_undone: bool,
     /// The innermost is the last.
     savepoints: Vec<Savepoint>,
     /// Foreign keys that are to be looked at before it commits, by their OIDs.
@@ -50,6 +53,14 @@ pub(super) struct Transaction {
     settings_before: Option<Box<Settings>>,
     /// What the client was told of settings, where that may have changed since.
     told: Option<Vec<(&'static str, String)>>,
+}
+
+/// Whether the session's node is another than the primary.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Standby {
+    pub is_so: bool,
+    /// What `in_hot_standby` says.
+    pub is_shown: bool,
 }
 
 #[derive(Debug)]
@@ -84,6 +95,34 @@ impl Transaction {
 type Carried = (&'static str, bool);
 
 impl PgSession {
+    /// Tells whether the node is another than the primary: the next transaction shows it.
+    pub fn stands_by(&mut self, is_so: bool) {
+        self.standby.is_so = is_so;
+    }
+
+    /// The next transaction begins, if none is under way.
+    pub(super) fn begin_transaction(&mut self) {
+        if self.transaction_time.is_none() {
+            self.transaction_time = Some(self.now);
+            self.follow_node();
+            self.settings.begin_transaction();
+        }
+    }
+
+    /// A transaction begins: `in_hot_standby` is what the node is now, and the client is told.
+    fn follow_node(&mut self) {
+        if self.standby.is_shown != self.standby.is_so {
+            self.standby.is_shown = self.standby.is_so;
+            self.transaction.told.get_or_insert_with(|| self.settings.reported());
+            self.settings.stand_by(self.standby.is_so);
+        }
+    }
+
+    /// What it has done so far.
+    pub fn usage(&self) -> Usage {
+        Usage { sessions: 1, open: 1, ..self.usage }
+    }
+
     /// Whether the session is in a block that its client has begun.
     pub fn is_in_block(&self) -> bool {
         matches!(self.transaction.block, Block::Open | Block::Failed)
@@ -363,6 +402,7 @@ impl PgSession {
 
     /// Nothing of the transaction has happened.
     fn roll_back(&mut self) {
+        self.transaction.is_undone = true;
         if std::mem::take(&mut self.transaction.is_known) {
             self.drop_portals();
             self.tell(Request::Rollback);
@@ -379,7 +419,7 @@ impl PgSession {
         self.keep_cursors();
         self.drop_portals();
         self.end_clearing();
-        let Transaction { chains, told, settings_before, .. } =
+        let Transaction { chains, is_undone, told, settings_before, .. } =
             std::mem::take(&mut self.transaction);
         self.transaction.told = told;
         if settings_before.is_some() {
@@ -387,7 +427,10 @@ impl PgSession {
             self.settings.end_transaction();
             self.look_up_again(&path);
         }
-        self.transaction_time = None;
+        if self.transaction_time.take().is_some() {
+            self.usage.rollbacks += i64::from(is_undone);
+            self.usage.commits += i64::from(!is_undone);
+        }
         if chains {
             self.transaction.block = Block::Open;
             self.transaction_time = Some(self.now);

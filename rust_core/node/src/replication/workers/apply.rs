@@ -90,6 +90,8 @@ pub struct Mark {
     pub hash: u64,
     /// From when on reads see the last of what these entries wrote; 0 if that is not known.
     pub newest: Timestamp,
+    /// Bytes of these entries; of a directory of the first release, of those that it has not applied.
+    pub bytes: u64,
 }
 
 /// The key under which a group's mark lies.
@@ -109,9 +111,9 @@ pub fn read_mark(engine: &Engine, gid: GroupId) -> Result<Mark> {
             let (Ok(index), Ok(hash)) = (index, hash) else {
                 return Err(Error::Damaged(format!("the mark of {gid}")));
             };
-            // The first release did not write it.
+            // The first release wrote neither.
             let newest = r.u64().map_or(Timestamp::MIN, Timestamp);
-            Mark { index: LogIndex(index), hash, newest }
+            Mark { index: LogIndex(index), hash, newest, bytes: r.u64().unwrap_or(0) }
         }
     };
     if mark.index != index {
@@ -214,6 +216,7 @@ impl<'a> Chunk<'a> {
         let (mut own, mut batches) = (Batch::new(), Vec::new());
         for (term, data) in entries {
             mark.index = mark.index.next();
+            mark.bytes += data.len() as u64;
             mark.hash = xxh3_64_with_seed(data, mark.hash);
             let decoded = decode_entry(data)
                 .map_err(|error| Error::Damaged(format!("{gid}: entry {}: {error}", mark.index)))?;
@@ -224,7 +227,8 @@ impl<'a> Chunk<'a> {
                 batches.push(Applied { gid, index, term, batch, seen_from });
             }
         }
-        let value = [mark.index.0, mark.hash, mark.newest.0].map(u64::to_le_bytes).concat();
+        let value =
+            [mark.index.0, mark.hash, mark.newest.0, mark.bytes].map(u64::to_le_bytes).concat();
         own.put(Keyspace::APPLIED, &mark_key(gid), &value);
         Ok(Self { gid, mark, own, batches })
     }

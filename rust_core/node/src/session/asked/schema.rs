@@ -21,6 +21,7 @@ use phantom_sql::catalog::{
 use phantom_sql::foreign_keys::ResolvedKey;
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::statement::{Body, Planned};
+use phantom_types::TypeId;
 use phantom_wire::pg::Outcome;
 
 use super::super::plans::Awaited;
@@ -33,7 +34,7 @@ use super::rows::{emptied, puts, schema_put};
 use crate::catalog::OwnObjects;
 use crate::leader::work::{Call, Query, RowPut, Work};
 use crate::replication::refuse_unnamed;
-use crate::{CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS};
+use crate::{CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS};
 
 /// A schema change that runs, or the commit of some.
 #[derive(Default)]
@@ -271,7 +272,9 @@ fn needs(objects: &OwnObjects) -> u64 {
             let is_plain = table.foreign_keys.iter().all(ForeignKey::is_plain)
                 && table.checks.iter().all(|check| !check.is_unproven);
             let of_indexes = if table.has_formulas() { FORMULAS } else { 0 };
-            of_indexes | if is_plain { 0 } else { CONSTRAINTS }
+            let is_lsn = |ty| [TypeId::PG_LSN, TypeId::PG_LSN_ARRAY].contains(&ty);
+            let of_types = if table.columns.iter().any(|it| is_lsn(it.ty)) { LSNS } else { 0 };
+            of_types | of_indexes | if is_plain { 0 } else { CONSTRAINTS }
         }
         // Tables have columns of them only where there are some.
         Object::Enumeration(_) => ENUMERATIONS,

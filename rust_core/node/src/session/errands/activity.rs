@@ -15,6 +15,7 @@ use phantom_sql::system::{self, LockedBy, ShownLock};
 use phantom_types::{Draws, EvalContext, Reach};
 
 use crate::catalog::number_key;
+use crate::health::time_of;
 use crate::leader::work::Shown;
 use crate::session::roles::rights::role_of;
 use crate::session::state::Session;
@@ -66,6 +67,16 @@ impl Sessions {
             let shown = shown.into_iter().map(|session| session.activity(is_open(session)));
             names = names.with_rows(system::ACTIVITY, system::activity(shown)?);
         }
+        let others = if self.is_standby { &[] } else { self.profile.others.as_slice() };
+        for table in &planned.tables {
+            let rows = match table.oid {
+                system::REPLICATION => system::replication(others)?,
+                system::SLOTS => system::slots(others)?,
+                system::DATABASES => system::databases(&catalog, &self.all_usage(), self.started)?,
+                _ => continue,
+            };
+            names = names.with_rows(table.oid, rows);
+        }
         format.names = names;
         let reach = planned.signals_sessions.then(|| {
             let own = self.node << SLOT_BITS..(self.node + 1) << SLOT_BITS;
@@ -77,6 +88,17 @@ impl Sessions {
         });
         eval.draws = Draws::of(&mut self.random).reaching(reach);
         Ok(eval)
+    }
+
+    /// What sessions have done since the start, by their databases.
+    fn all_usage(&self) -> Map<u32, system::Usage> {
+        let (mut usage, catalog) = (self.usage.clone(), self.snapshot());
+        for session in self.live.values().filter(|session| !session.pg.role().is_empty()) {
+            if let Some(database) = catalog.database_named(session.pg.database()) {
+                *usage.entry(database.oid).or_default() += session.pg.usage();
+            }
+        }
+        usage
     }
 
     /// A lock as people see it; `None` for one on what is there no more.
@@ -109,6 +131,9 @@ impl Sessions {
             Fact::Pid => self.live.get(&id).map_or(0, |it| it.pg.identity().pid.into()),
             Fact::Start => self.started.unwrap_or(below.wall_us),
             Fact::Token => self.live.get(&id).map_or(0, |it| it.seen().0.cast_signed()),
+            Fact::IsStandby => self.is_standby.into(),
+            Fact::Position => below.leaders.position().0.cast_signed(),
+            Fact::LastCommit => time_of(below.leaders.position().1).unwrap_or(0),
             Fact::Transaction => unreachable!("it has a number for the whole of it"),
         }
     }

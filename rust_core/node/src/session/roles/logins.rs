@@ -17,7 +17,8 @@ use phantom_wire::pg::{Login, Outcome};
 use phantom_wire::scram::{Source, Verifier};
 
 use super::super::plans::Awaited;
-use super::super::{Below, SessionId, Sessions};
+use super::super::{Below, Door, SessionId, Sessions};
+use crate::control;
 
 /// Wrong passwords that cost nothing, and how long they are remembered.
 const FREE: u32 = 5;
@@ -26,6 +27,10 @@ const REMEMBERED_NS: Nanos = 10_000_000_000;
 const APART_NS: Nanos = 1_000_000_000;
 /// Roles and places that are remembered at once.
 const PLACES_MAX: usize = 4_096;
+
+/// What sessions of the readers' door begin with.
+const OF_READERS: [(&str, &str); 2] =
+    [("default_transaction_read_only", "on"), ("phantom.follower_reads", "bounded")];
 
 /// What logging in needs beside the catalog.
 #[derive(Debug)]
@@ -153,9 +158,12 @@ impl Sessions {
         let other = database.filter(|oid| *oid != FIRST_DATABASE);
         session.pg.see(Dictionary::of(Arc::new(self.catalog.in_database(other))));
         let role = catalog.role(&name);
-        let is_valid = |role: &&Arc<Role>| role.valid_until.is_none_or(|end| below.wall_us < end);
-        let password = role.filter(is_valid).and_then(|role| role.password.as_deref());
-        let verifier = password.and_then(Verifier::read);
+        // The narrower comes later, and wins.
+        let mut settings = self.profile.settings.clone();
+        if session.door == Door::PgRead {
+            settings.extend(OF_READERS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        }
+        settings.extend(role.into_iter().flat_map(|role| role.settings.clone()));
         let refusal = match role {
             None => {
                 let message = format!("role \"{name}\" does not exist");
@@ -167,13 +175,38 @@ impl Sessions {
             }),
         };
         let login = Login {
-            verifier: verifier.unwrap_or_else(|| Verifier::of_nobody(&self.logins.cluster, &name)),
+            verifier: self.verifier(below, &name, role),
             nonce: self.logins.source.draw(),
             refusal,
-            settings: role.map_or_else(Vec::new, |role| role.settings.clone()),
+            settings,
             database,
         };
         self.resume(id, Outcome::Login(Box::new(login)));
+    }
+
+    /// What proves the password of a name; nobody can prove that of one without a valid password.
+    fn verifier(&self, below: &Below<'_>, name: &str, role: Option<&Arc<Role>>) -> Verifier {
+        let is_valid = |role: &&Arc<Role>| role.valid_until.is_none_or(|end| below.wall_us < end);
+        let password = role.filter(is_valid).and_then(|role| role.password.as_deref());
+        password
+            .and_then(Verifier::read)
+            .unwrap_or_else(|| Verifier::of_nobody(&self.logins.cluster, name))
+    }
+
+    /// What the control plane needs to let somebody in: [true, [OID, verifier, whether it is a superuser, [roles
+    /// whose rights it inherits..]]]. The OID is 0 unless there is such a role, and it may log in from there.
+    pub fn role(&self, below: &Below<'_>, name: &str, from: &str) -> Vec<u8> {
+        let catalog = self.snapshot();
+        let role =
+            catalog.role(name).filter(|it| it.has(Attribute::Login) && may_come_from(it, from));
+        let oid = role.map_or(0, |role| role.oid);
+        let inherited = catalog.memberships(oid, |it| it.has(Attribute::Inherit)).into_iter();
+        let names: Vec<&str> =
+            inherited.filter_map(|it| Some(catalog.role_by_oid(it)?.name.as_str())).collect();
+        let verifier = self.verifier(below, name, role).to_string();
+        control::encode_ok(|out| {
+            out.encode((oid, verifier, catalog.is_superuser(oid), names)).map(drop)
+        })
     }
 
     /// Why a role may begin no session.

@@ -5,7 +5,7 @@
 //! PHANTOM_SEED=7 cargo test -p phantom_reactor --test it scenario
 //! ```
 
-use phantom_base::{GroupId, Nanos, Random};
+use phantom_base::{GroupId, Nanos, NodeId, Random};
 use phantom_reactor::traffic::Verb;
 
 use super::control;
@@ -72,7 +72,9 @@ impl Run {
         if sometimes(&mut cluster.random, self.leave) && cluster.nodes[n].up.is_some() {
             let group = [GroupId::ROWS, GroupId::SYSTEM][cluster.random.below(2) as usize];
             let token = cluster.token();
-            cluster.post(n, Verb::Leave(token, group));
+            // To anybody, to another, or to itself.
+            let heir = NodeId((token % u64::from(NODES + 1)) as u32);
+            cluster.post(n, Verb::Leave(token, group, heir));
         }
         if sometimes(&mut cluster.random, self.stop) && cluster.nodes[n].up.is_some() {
             cluster.stop_if_it_can(n);

@@ -73,7 +73,6 @@ pub(super) const TYPES: &[Foreign] = &[
     foreign("pg_brin_minmax_multi_summary", 4601, ('Z', false), &[]),
     foreign("pg_ddl_command", 32, ('P', false), &[]),
     foreign("pg_dependencies", 3402, ('Z', false), &[]),
-    foreign("pg_lsn", 3220, ('U', false), &[]),
     foreign("pg_mcv_list", 5017, ('Z', false), &[]),
     foreign("pg_ndistinct", 3361, ('Z', false), &[]),
     foreign("pg_node_tree", 194, ('Z', false), &[]),

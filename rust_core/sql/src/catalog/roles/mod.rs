@@ -202,7 +202,7 @@ fn is_null(input: &mut Decoder<'_>) -> Result<bool, DecodeError> {
 impl CatalogSnapshot {
     /// The roles that a role is a member of, itself among them. `follows` says whether what a role is a
     /// member of counts.
-    pub(crate) fn memberships(&self, role: u32, follows: impl Fn(&Role) -> bool) -> Set<u32> {
+    pub fn memberships(&self, role: u32, follows: impl Fn(&Role) -> bool) -> Set<u32> {
         let mut found = Set::from([role]);
         let mut next = vec![role];
         while let Some(role) = next.pop().and_then(|oid| self.role_by_oid(oid)) {

@@ -81,6 +81,7 @@ pub(in crate::execute) fn value_bytes(value: ValueRef<'_>) -> usize {
         | ValueRef::Timestamp(_)
         | ValueRef::TimestampTz(_) => 8,
         ValueRef::Numeric(value) => value.size_bytes(),
+        ValueRef::Lsn(_) => size_of::<u64>(),
         ValueRef::Uuid(_) | ValueRef::Interval(_) => 16,
         ValueRef::Text(text) | ValueRef::Padded(text) | ValueRef::Json(text) => text.len() + 4,
         ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) => bytes.len() + 4,

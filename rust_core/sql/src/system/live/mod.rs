@@ -1,5 +1,8 @@
 //! Relations that show what happens now: their rows are made by whoever knows, for one statement.
 
+pub mod databases;
+pub mod replicas;
+
 use phantom_base::Result;
 use phantom_types::EncodedRows;
 
@@ -97,7 +100,8 @@ pub struct Activity<'a> {
 
 /// Whether a relation shows what happens now.
 pub fn is_live(table: &Table) -> bool {
-    [ACTIVITY, LOCKS].contains(&table.oid)
+    [ACTIVITY, LOCKS, databases::DATABASES, replicas::REPLICATION, replicas::SLOTS]
+        .contains(&table.oid)
 }
 
 /// The rows of `pg_stat_activity`.

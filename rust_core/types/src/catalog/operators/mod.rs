@@ -2,6 +2,7 @@
 
 mod arrays;
 mod json;
+mod logs;
 mod names;
 mod numbers;
 mod texts;
@@ -13,7 +14,7 @@ use crate::TypeId as T;
 /// All operators, by OID.
 pub static OPERATORS: &[Operator] = merged!(
     Operator,
-    [arrays::ROWS, json::ROWS, names::ROWS, numbers::ROWS, texts::ROWS, times::ROWS]
+    [arrays::ROWS, json::ROWS, logs::ROWS, names::ROWS, numbers::ROWS, texts::ROWS, times::ROWS]
 );
 
 const fn infix(

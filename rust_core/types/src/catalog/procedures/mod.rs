@@ -2,6 +2,7 @@
 
 mod arrays;
 mod json;
+mod logs;
 mod names;
 mod numbers;
 mod patterns;
@@ -19,6 +20,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
     [
         arrays::ROWS,
         json::ROWS,
+        logs::ROWS,
         names::ROWS,
         numbers::ROWS,
         patterns::ROWS,

@@ -118,7 +118,6 @@ pub(super) const ROWS: &[Procedure] = &[
     stable(3757, "pg_ts_dict_is_visible", &[T::OID], T::BOOL, system::NOTHING),
     stable(3758, "pg_ts_config_is_visible", &[T::OID], T::BOOL, system::NOTHING),
     stable(3768, "pg_ts_template_is_visible", &[T::OID], T::BOOL, system::NOTHING),
-    loose(3810, "pg_is_in_recovery", (&[], T::BOOL), (Volatility::Volatile, system::IS_IN_RECOVERY)),
     stable(3815, "pg_collation_is_visible", &[T::OID], T::BOOL, system::SYSTEMS_IS_VISIBLE),
     stable(3829, "pg_opfamily_is_visible", &[T::OID], T::BOOL, system::SYSTEMS_IS_VISIBLE),
     immutable(3943, "acldefault", &[T::CHAR, T::OID], T::TEXT_ARRAY, system::DEFAULT_RIGHTS),

@@ -237,8 +237,11 @@ pub(crate) const SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
     unreachable!("nothing is beyond the last unit")
 });
 
-/// Nodes take writes at all times.
-pub(crate) const IS_IN_RECOVERY: Kernel = Kernel::scalar(|_, _| Ok(Datum::Bool(false)));
+/// Bytes between two places of a log.
+pub(crate) const LSN_DISTANCE: Kernel = Kernel::scalar(|arguments, _| {
+    let [Datum::Lsn(to), Datum::Lsn(from)] = arguments else { return Ok(Datum::Null) };
+    Ok(Datum::Numeric(crate::Numeric::from_i128(i128::from(*to) - i128::from(*from), 0)))
+});
 
 /// `obj_description(oid, catalog)`, or without the catalog.
 pub(crate) const OBJECT_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {

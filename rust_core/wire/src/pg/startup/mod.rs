@@ -108,6 +108,8 @@ impl PgSession {
         if minor > 0 || !unknown_options.is_empty() {
             self.negotiate(&unknown_options);
         }
+        self.standby.is_shown = self.standby.is_so;
+        self.settings.stand_by(self.standby.is_so);
         self.greet();
         self.phase = Phase::Ready;
         Ok(())

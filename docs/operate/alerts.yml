@@ -1,0 +1,67 @@
+# Rules for Prometheus, which scrapes /metrics of each node as the job "phantomdb".
+groups:
+  - name: phantomdb
+    rules:
+      - alert: PhantomDBNodeGone
+        expr: up{job="phantomdb"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          runbook: runbooks.md#a-node-is-gone
+      - alert: PhantomDBMemberUnwell
+        expr: phantomdb_members_unwell > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} knows of a member that is away or in trouble"
+          runbook: runbooks.md#a-node-is-gone
+      - alert: PhantomDBNoQuorum
+        expr: phantomdb_raft_unavailable_groups > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader of a group"
+          runbook: runbooks.md#quorum-is-lost
+      - alert: PhantomDBLogAlmostFull
+        expr: phantomdb_log_bytes > 768 * 2^20
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} will soon let entries go that a member misses"
+          runbook: runbooks.md#a-node-is-gone
+      - alert: PhantomDBLag
+        expr: phantomdb_lag_seconds > 5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is too far behind to be sent readers"
+          runbook: runbooks.md#a-disk-is-slow
+      - alert: PhantomDBDiskFull
+        expr: phantomdb_disk_short == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is under the reserve of its disk"
+          runbook: runbooks.md#a-disk-is-full
+      - alert: PhantomDBDiskFills
+        expr: predict_linear(phantomdb_disk_free_bytes[1h], 4 * 3600) < phantomdb_disk_reserve_bytes
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} will be under the reserve of its disk in four hours"
+          runbook: runbooks.md#a-disk-is-full
+      - alert: PhantomDBDiskStalled
+        expr: phantomdb_disk_pending_ms > 1000
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} waits for its disk"
+          runbook: runbooks.md#a-disk-is-slow
+      - alert: PhantomDBElections
+        expr: changes(patroni_postgres_timeline[15m]) > 4
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has seen five terms in a quarter of an hour"
+          runbook: runbooks.md#a-disk-is-slow

@@ -1,0 +1,23 @@
+"""`phantomdb audit`: who has done what at the admin doors."""
+
+import json
+
+import click
+
+from phantomdb.cli.operate.remote import Remote, remote
+
+
+@click.command(epilog="Example: phantomdb audit --limit 100 --json")
+@remote
+@click.option(
+    "--limit", type=click.IntRange(1, 1_000), default=20, show_default=True, help="How many."
+)
+@click.option("--upto", type=click.IntRange(min=1), metavar="ID", help="The last to be shown.")
+def audit(door: Remote, *, limit: int, upto: int | None) -> None:
+    """Show the last acts of operators.
+
+    It is refused if their chain of hashes is broken.
+    """
+    query = f"limit={limit}" + (f"&upto={upto}" if upto else "")
+    rows = json.loads(door.admin.ask("GET", f"/v1/audit?{query}"))
+    door.show(("id", "time", "role", "node", "act", "detail"), rows)

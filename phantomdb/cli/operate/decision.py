@@ -1,0 +1,45 @@
+"""`phantomdb decision`: what has happened to a cluster, and why."""
+
+import json
+
+import click
+
+from phantomdb.cli.operate.remote import Remote, remote
+from phantomdb.client.admin import Absent
+
+
+@click.group(epilog="Example: phantomdb decision explain 12")
+def decision() -> None:
+    """Show what has happened to a cluster, and why."""
+
+
+@decision.command("list", epilog="Example: phantomdb decision list --limit 100")
+@remote
+@click.option(
+    "--limit", type=click.IntRange(1, 1_000), default=20, show_default=True, help="How many."
+)
+def list_(door: Remote, *, limit: int) -> None:
+    """Show the last decisions."""
+    rows = json.loads(door.admin.ask("GET", f"/v1/decisions?limit={limit}"))
+    door.show(("id", "time", "kind", "what"), rows)
+
+
+@decision.command(epilog="Example: phantomdb decision explain 12")
+@remote
+@click.argument("number", metavar="[ID]", type=click.IntRange(min=1), required=False)
+def explain(door: Remote, *, number: int | None) -> None:
+    """Say why it came to a decision; without an ID, to the last one."""
+    upto = f"&upto={number}" if number else ""
+    rows = json.loads(door.admin.ask("GET", f"/v1/decisions?limit=1{upto}"))
+    if not rows or number not in (None, rows[0]["id"]):
+        raise Absent("there is no such decision")
+    if door.as_json:
+        door.show((), rows)
+        return
+    [row] = rows
+    door.output.say(f"{row['time']}: {row['what']}.")
+    door.output.say(f"Why: {row['why']}.")
+    for name, why in row.get("rejected", {}).items():
+        door.output.say(f"Not {name}: {why}.")
+    if states := ", ".join(f"{name} {state}" for name, state in row.get("members", {}).items()):
+        door.output.say(f"Members in term {row['term']}: {states}.")

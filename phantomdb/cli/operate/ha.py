@@ -1,0 +1,121 @@
+"""`phantomdb ha`: the verbs and columns of patronictl."""
+
+import json
+
+import click
+
+from phantomdb.base.errors import NoLeader
+from phantomdb.base.world import Address
+from phantomdb.cli.operate.remote import YES, Remote, remote
+from phantomdb.client.view import ClusterView, Member
+
+_MEMBERS = ("Member", "Host", "Role", "State", "TL", "Lag in MB", "Tags")
+_HISTORY = ("TL", "LSN", "Reason", "Timestamp", "New Leader")
+
+
+@click.group(epilog="Example: phantomdb ha switchover --candidate n2")
+def ha() -> None:
+    """Show who is the primary, and choose another."""
+
+
+@ha.command("list", epilog="Example: phantomdb ha list")
+@remote
+def list_(door: Remote) -> None:
+    """Show the members with their roles and lags."""
+    cluster = door.cluster()
+    _show(door, cluster, [_row(member) for member in cluster.members])
+
+
+@ha.command(epilog="Example: phantomdb ha topology")
+@remote
+def topology(door: Remote) -> None:
+    """Show the primary, and below it who follows."""
+    cluster = door.cluster()
+    first = [_row(cluster.primary)] if cluster.primary else []
+    mark = "+ " if first and not door.as_json else ""
+    others = [member for member in cluster.members if member is not cluster.primary]
+    _show(door, cluster, first + [_row(it) | {"Member": mark + it.name} for it in others])
+
+
+@ha.command(epilog="Example: phantomdb ha switchover --candidate n2 --at 2030-01-31T04:00Z")
+@remote
+@click.option("--leader", help="Refuse unless this member leads.  [default: who does]")
+@click.option("--candidate", help="Who takes over.  [default: who misses least]")
+@click.option(
+    "--at", "--scheduled", "at", metavar="TIME", help="When, with a time zone.  [default: now]"
+)
+@click.option("--cancel", "cancels", is_flag=True, help="Drop the one that is scheduled.")
+@YES
+def switchover(
+    door: Remote,
+    *,
+    leader: str | None,
+    candidate: str | None,
+    at: str | None,
+    cancels: bool,
+    is_sure: bool,
+) -> None:
+    """Let another member be the primary, and lead all groups. No write is lost."""
+    if cancels:
+        door.done(door.admin.ask("DELETE", "/switchover"))
+        return
+    if leader is None:
+        primary = door.cluster().primary
+        if primary is None:
+            raise NoLeader("the cluster has no leader")
+        leader = primary.name
+    if not is_sure:
+        click.confirm(
+            f"Let {candidate or 'another'} take over from {leader}?", abort=True, err=True
+        )
+    body = {"leader": leader, "candidate": candidate, "scheduled_at": None if at == "now" else at}
+    door.done(door.admin.ask("POST", "/switchover", body))
+
+
+@ha.command(epilog="Example: phantomdb ha failover --candidate n2")
+@remote
+@click.option("--candidate", required=True, help="Who takes over.")
+@YES
+def failover(door: Remote, *, candidate: str, is_sure: bool) -> None:
+    """Let a member be the primary, whoever is now. No write is lost, so it takes a majority."""
+    if not is_sure:
+        click.confirm(f"Let {candidate} take over?", abort=True, err=True)
+    door.done(door.admin.ask("POST", "/failover", {"candidate": candidate}))
+
+
+@ha.command(epilog="Example: phantomdb ha pause")
+@remote
+def pause(door: Remote) -> None:
+    """Begin maintenance: what is scheduled waits. A primary that fails is still replaced."""
+    door.admin.ask("PATCH", "/config", {"pause": True})
+    door.done("Maintenance mode is on; a primary that fails is still replaced.")
+
+
+@ha.command(epilog="Example: phantomdb ha resume")
+@remote
+def resume(door: Remote) -> None:
+    """End maintenance."""
+    door.admin.ask("PATCH", "/config", {"pause": None})
+    door.done("Maintenance mode is off.")
+
+
+@ha.command(epilog="Example: phantomdb ha history")
+@remote
+def history(door: Remote) -> None:
+    """Show the last primaries, and why each became it."""
+    rows = json.loads(door.admin.ask("GET", "/history"))
+    door.show(_HISTORY, [dict(zip(_HISTORY, row, strict=False)) for row in rows])
+
+
+def _row(member: Member) -> dict[str, object]:
+    host = str(Address(member.host, member.port)) if member.host else None
+    lag = None if member.lag is None else member.lag >> 20
+    tags = ", ".join(name if it is True else f"{name}={it}" for name, it in member.tags.items())
+    values = (member.name, host, member.role.title(), member.state, member.timeline, lag, tags)
+    return dict(zip(_MEMBERS, values, strict=True))
+
+
+def _show(door: Remote, cluster: ClusterView, rows: list[dict[str, object]]) -> None:
+    door.show(_MEMBERS, rows)
+    for notice in () if door.as_json else cluster.notices():
+        door.output.say(notice)

@@ -1,0 +1,45 @@
+"""`phantomdb node`: the members of a cluster."""
+
+from dataclasses import asdict
+
+import click
+
+from phantomdb.cli.operate.remote import Remote, remote
+from phantomdb.client.admin import Absent
+from phantomdb.client.view import ClusterView, Member
+
+_COLUMNS = ("name", "role", "state", "version", "api_url", "leads", "lag", "lag_ms")
+
+
+@click.group(epilog="Example: phantomdb node list")
+def node() -> None:
+    """Show the members of a cluster."""
+
+
+@node.command("list", epilog="Example: phantomdb node list")
+@remote
+def list_(door: Remote) -> None:
+    """Show all members: versions, the groups that they lead, their lags in bytes and in time."""
+    cluster = door.cluster()
+    door.show(_COLUMNS, [_row(member, cluster) for member in cluster.members])
+
+
+@node.command(epilog="Example: phantomdb node show n1")
+@remote
+@click.argument("name")
+def show(door: Remote, *, name: str) -> None:
+    """Show all that is known of the member NAME; sizes are in bytes."""
+    cluster = door.cluster()
+    rows = {member.name: _row(member, cluster) for member in cluster.members}
+    if name not in rows:
+        raise Absent(f"{name} is no member", hint=f"There are {', '.join(rows)}.")
+    if door.as_json:
+        door.show((), [rows[name]])
+    else:
+        door.output.table(
+            ("what", name), [(what, str(it)) for what, it in rows[name].items() if it is not None]
+        )
+
+
+def _row(member: Member, cluster: ClusterView) -> dict[str, object]:
+    return asdict(member) | {"leads": [it.id for it in cluster.groups if it.leader == member.name]}

@@ -1,0 +1,124 @@
+"""What verbs share that speak to an admin door: options, logins, output and exit codes.
+
+Exit codes: 0 done; 1 the answer is no; 2 usage; 3 refused; 4 the outcome is unknown; 130
+interrupted.
+"""
+
+import functools
+import json
+import os
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from phantomdb.base.errors import PhantomError, UnknownOutcome, UsageError
+from phantomdb.base.world import Address
+from phantomdb.cli.output import TerminalOutput
+from phantomdb.client import view
+from phantomdb.client.admin import TIMEOUT_S, Absent, Admin
+from phantomdb.node.world import RealWorld
+
+_EXIT_CODES: tuple[tuple[type[Exception], int], ...] = (
+    (Absent, 1),
+    (UsageError, 2),
+    (UnknownOutcome, 4),
+    (PhantomError, 3),
+)
+_INTERRUPTED = 130
+_OPTIONS = (
+    click.option(
+        "--address",
+        type=Address.parse,
+        default="127.0.0.1:5434",
+        show_default=True,
+        envvar="PHANTOMDB_ADDRESS",
+        metavar="HOST:PORT",
+        help="The admin address of a node.",
+    ),
+    click.option(
+        "--user",
+        default="",
+        envvar="PHANTOMDB_USER",
+        help="A role; its password is PHANTOMDB_PASSWORD, or asked for. Or set PHANTOMDB_TOKEN.",
+    ),
+    click.option(
+        "--certs",
+        type=click.Path(path_type=Path, file_okay=False),
+        envvar="PHANTOMDB_CERTS",
+        help="A folder with ca.crt, to encrypt; with client.crt and client.key, to log in too.",
+    ),
+    click.option(
+        "--timeout",
+        type=click.FloatRange(0.1, 3_600),
+        default=TIMEOUT_S,
+        show_default=True,
+        help="Seconds that the node may take.",
+    ),
+    click.option("--json", "as_json", is_flag=True, help="Print an object a line, for programs."),
+    click.option("--no-color", is_flag=True, help="Print without colours."),
+)
+#: Of verbs that ask before they act.
+YES = click.option("--yes", "--force", "is_sure", is_flag=True, help="Do not ask.")
+
+
+@dataclass(frozen=True, slots=True)
+class Remote:
+    """A door, and how what it says is shown."""
+
+    admin: Admin
+    output: TerminalOutput
+    as_json: bool
+
+    def cluster(self) -> view.ClusterView:
+        """Return what the node says of its cluster."""
+        return view.read(self.admin.ask("GET", "/cluster").encode(), self.admin.address)
+
+    def show(self, columns: Sequence[str], rows: Sequence[Mapping[str, object]]) -> None:
+        """Print some columns of rows for people, or all for programs."""
+        if self.as_json:
+            for row in rows:
+                click.echo(json.dumps(row))
+        else:
+            self.output.table(columns, [[row.get(name) for name in columns] for row in rows])
+
+    def done(self, what: str) -> None:
+        """Print how an act has ended."""
+        click.echo(json.dumps({"done": what}) if self.as_json else what)
+
+
+def remote(verb: Callable[..., None]) -> Callable[..., None]:
+    """Give a verb the options that all have, and a `Remote` in their place."""
+
+    @functools.wraps(verb)
+    def run(
+        *,
+        address: Address,
+        user: str,
+        certs: Path | None,
+        timeout: float,
+        as_json: bool,
+        no_color: bool,
+        **own: object,
+    ) -> None:
+        output = TerminalOutput(RealWorld.make().clock, no_color=no_color)
+        password = os.environ.get("PHANTOMDB_PASSWORD", "")
+        if user and not password:
+            password = click.prompt(f"Password of {user}", hide_input=True, err=True)
+        token = "" if user else os.environ.get("PHANTOMDB_TOKEN", "").strip()
+        admin = Admin(address, timeout, user, password, token, certs)
+        try:
+            verb(Remote(admin, output, as_json), **own)
+        except PhantomError as error:
+            code = "" if isinstance(error, Absent) else f" ({error.sqlstate})"
+            output.fail(PhantomError(error.message + code, hint=error.hint))
+            sys.exit(next(status for cls, status in _EXIT_CODES if isinstance(error, cls)))
+        except KeyboardInterrupt:
+            sys.exit(_INTERRUPTED)
+
+    made: Callable[..., None] = run
+    for option in reversed(_OPTIONS):
+        made = option(made)
+    return made

@@ -1,0 +1,44 @@
+"""`phantomdb stop`: drain a node, and end it."""
+
+import json
+
+import click
+
+from phantomdb.base.errors import UnknownOutcome
+from phantomdb.cli.operate.remote import YES, Remote, remote
+from phantomdb.client.processes import Deadline
+from phantomdb.client.view import Unreachable
+from phantomdb.node.world import RealWorld
+
+#: Between two looks whether it has gone, in seconds.
+_LOOK_S = 0.1
+
+
+@click.command(epilog="Example: phantomdb stop --address 127.0.0.1:5434 --grace 30")
+@remote
+@click.option(
+    "--grace",
+    type=click.IntRange(0, 3_600),
+    metavar="SECONDS",
+    help="How long open transactions may go on.  [default: 5]",
+)
+@click.option("--now", "is_now", is_flag=True, help="Wait for no balancer and no session.")
+@YES
+def stop(door: Remote, *, grace: int | None, is_now: bool, is_sure: bool) -> None:
+    """Stop the node at the address as SIGTERM does, and wait until its doors are closed."""
+    door.cluster()  # Whether it is a node.
+    name = json.loads(door.admin.ask("GET", "/patroni"))["patroni"]["name"]
+    if not is_sure and click.prompt(f"Type {name} to stop it", err=True) != name:
+        raise click.Abort
+    door.admin.ask("POST", "/sigterm", {"grace_s": 0 if is_now else grace})
+    clock = RealWorld.make().clock
+    deadline = Deadline(clock, door.admin.timeout_s + (grace or 0))
+    while deadline.left_s:
+        try:
+            door.admin.ask("GET", "/liveness")
+        except Unreachable as error:
+            if isinstance(error.__cause__, ConnectionRefusedError):
+                door.done(f"{name} has stopped")
+                return
+        clock.sleep(_LOOK_S)
+    raise UnknownOutcome(f"{name} was told to stop, and has not yet", hint="See its log.")

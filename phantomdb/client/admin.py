@@ -1,0 +1,111 @@
+"""Requests to a node's admin door, with a login.
+
+- A password or a token leaves this machine only encrypted.
+- An act that was sent and not answered has an unknown outcome, and is called so.
+"""
+
+import base64
+import http.client
+import json
+import ssl
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import dataclass, field
+from ipaddress import ip_address
+from pathlib import Path
+
+from phantomdb.base.errors import PhantomError, UnknownOutcome, UsageError, by_sqlstate
+from phantomdb.base.world import Address
+from phantomdb.client.view import ANSWER_BYTES_MAX, NotANode, Unreachable
+
+#: A little longer than a node works on a request, in seconds.
+TIMEOUT_S = 35.0
+
+
+class Absent(PhantomError):
+    """What was named is not there."""
+
+
+@dataclass(frozen=True, slots=True)
+class Admin:
+    """A door, and who one is there; `certs` has ca.crt, and perhaps client.crt and client.key."""
+
+    address: Address
+    timeout_s: float = TIMEOUT_S
+    user: str = ""
+    password: str = field(default="", repr=False)
+    token: str = field(default="", repr=False)
+    certs: Path | None = None
+
+    def ask(self, method: str, path: str, body: Mapping[str, object] | None = None) -> str:
+        """Return the answer to a request; raises what the node says, and what `exchange` does."""
+        status, text = self.exchange(method, path, body)
+        if status < http.client.MULTIPLE_CHOICES:
+            return text
+        try:
+            told = json.loads(text)
+            message, hint = str(told["error"]), str(told.get("hint", ""))
+        except (ValueError, TypeError, KeyError) as error:
+            raise NotANode(f"{self.address} answers {path} with HTTP status {status}") from error
+        if status == http.client.NOT_FOUND:
+            raise Absent(message)
+        raise by_sqlstate(str(told.get("sqlstate", "55000")), message, hint=hint)
+
+    def exchange(
+        self, method: str, path: str, body: Mapping[str, object] | None = None
+    ) -> tuple[int, str]:
+        """Return status and body. Raises `UsageError`, `Unreachable`, `UnknownOutcome`."""
+        with closing(self._connect()) as connection:
+            try:
+                sent = None if body is None else json.dumps(body)
+                connection.request(method, path, sent, self._login(connection))
+                response = connection.getresponse()
+                return response.status, response.read(ANSWER_BYTES_MAX).decode(errors="replace")
+            except (OSError, http.client.HTTPException) as error:
+                why = error if isinstance(error, OSError) else "what it says is no HTTP"
+                message = f"{self.address} has not answered {method} {path}: {why}"
+                if method in ("GET", "HEAD", "OPTIONS"):
+                    raise Unreachable(message) from error
+                hint = "`phantomdb audit` shows whether it was begun."
+                raise UnknownOutcome(message, hint=hint) from error
+
+    def _connect(self) -> http.client.HTTPConnection:
+        host, port = self.address.host, self.address.port
+        connection = http.client.HTTPConnection(host, port, timeout=self.timeout_s)
+        if self.certs is not None:
+            context = _context(self.certs)
+            connection = http.client.HTTPSConnection(
+                host, port, timeout=self.timeout_s, context=context
+            )
+        try:
+            connection.connect()
+        except OSError as error:
+            connection.close()
+            raise Unreachable(
+                f"no connection to {self.address}: {error.strerror or error}",
+                hint="--address is a node's admin address (--listen-admin).",
+            ) from error
+        return connection
+
+    def _login(self, connection: http.client.HTTPConnection) -> dict[str, str]:
+        if not (self.token or self.user):
+            return {}
+        if self.certs is None and not ip_address(connection.sock.getpeername()[0]).is_loopback:
+            raise UsageError("no secret is sent unencrypted", hint="Name a ca.crt by --certs.")
+        if self.token:
+            if not (self.token.isascii() and self.token.isprintable()):
+                raise UsageError("that is no token")
+            return {"Authorization": f"Bearer {self.token}"}
+        both = base64.b64encode(f"{self.user}:{self.password}".encode()).decode()
+        return {"Authorization": f"Basic {both}"}
+
+
+def _context(certs: Path) -> ssl.SSLContext:
+    try:
+        context = ssl.create_default_context(cafile=certs / "ca.crt")
+        if (certs / "client.crt").exists():
+            context.load_cert_chain(certs / "client.crt", certs / "client.key")
+    except OSError as error:
+        hint = "--certs names a folder with ca.crt, and perhaps client.crt and client.key."
+        raise UsageError(f"{certs} will not do: {error.strerror or error}", hint=hint) from error
+    return context

@@ -1,0 +1,45 @@
+"""Who could take over from a primary, and why others could not: a function of values.
+
+No choice can lose a write, for the core leaves a group only to a member that misses nothing. A bad
+one keeps writes waiting while its candidate catches up.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from phantomdb.cluster.availability.roster import Seen
+
+#: A candidate that may be older has lost touch with its leaders.
+LAG_MS_MAX = 5_000
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """Whom it has fallen on, if anybody, and why not on each of the others, by their names."""
+
+    chosen: Seen | None
+    rejected: dict[str, str]
+
+
+def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: int) -> Choice:
+    """Choose the member that misses least; if one is `wanted` by name, that or none."""
+    others = [member for member in members if member.node != former]
+    against = {it.name: _objection(it, wanted, lag_bytes_max) for it in others}
+    fit = [member for member in others if not against[member.name]]
+    chosen = min(fit, key=lambda it: (it.lag, it.node), default=None)
+    rest = [member.name for member in others if member is not chosen]
+    return Choice(chosen, {name: against[name] or "it is no further" for name in rest})
+
+
+def _objection(member: Seen, wanted: str, lag_bytes_max: int) -> str:
+    if wanted not in ("", member.name):
+        return f"{wanted} was asked for"
+    if member.state != "running":
+        return f"it is {member.state}"
+    if member.shuns_leading:
+        return "it is tagged nofailover"
+    if member.lag is None or member.lag.ms > LAG_MS_MAX:
+        return "it has not caught up"
+    if member.lag.size_bytes > lag_bytes_max:
+        return f"it misses {member.lag.size_bytes} bytes"
+    return ""

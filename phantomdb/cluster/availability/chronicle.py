@@ -1,0 +1,137 @@
+"""A decision row for each transition, which says why: a new primary, a member's state, a quorum.
+
+The primary writes of itself and of the members; each node writes of a time in which it knew no
+leader. What cannot be written waits here until it can, and is lost with the process: the log has it
+too. Nothing rests on these rows but people.
+"""
+
+import logging
+from collections import deque
+
+import trio
+
+from phantomdb.catalog.keys import DECISIONS, HISTORY, SYSTEM_GROUP
+from phantomdb.cluster.availability.roster import Roster
+from phantomdb.cluster.journal import Entry, Journal
+from phantomdb.core import Node
+
+logger = logging.getLogger(__name__)
+
+#: So long without a leader is no election any more, in supports.
+QUORUM_SUPPORTS = 4
+#: Rows that wait to be written.
+_WAITING_MAX = 256
+#: So many of the last rows are looked through for one of a moment ago.
+_RECENT = 16
+#: What a state means.
+_BECAUSE = {
+    "running": "it serves, and its disk is well",
+    "starting": "it was started",
+    "stopping": "it was told to stop",
+    "stopped": "it was told to stop",
+    "unreachable": "its link broke: it has crashed, or is cut off",
+    "silent": "nothing comes of it: it is paused, or cut off",
+    "stalled": "its disk does not answer",
+    "degraded": "its disk is full",
+}
+
+
+def why_elected(former: str, state: str, *, was_left: bool) -> str:
+    """Say why there is a new primary, by the state of the `former` and whether that `was_left`."""
+    if state not in ("running", "starting"):
+        return f"{former} is {state}: {_BECAUSE.get(state, 'it says so')}"
+    if was_left:
+        return f"{former} gave up by itself, as for a disk that is slow or full; its log says why"
+    return f"{former} was not heard for as long as its lease lasts: it was paused, or cut off"
+
+
+class Chronicle:
+    """Sees transitions, and writes them down."""
+
+    def __init__(self, node: Node, roster: Roster) -> None:
+        self._node = node
+        self._roster = roster
+        self._waiting: deque[Entry] = deque(maxlen=_WAITING_MAX)
+        self._states: dict[str, str] = {}
+        #: The last leader that was known, its term, and when.
+        self._leader, self._term, self._led_at = 0, 0, trio.current_time()
+        self._is_lost = False
+        #: Elections until then that a leader had asked for.
+        self._bequests = 0
+
+    def look(self) -> None:
+        """Note what has changed since the last look."""
+        system, own, stats = self._node.group(SYSTEM_GROUP), self._roster.own, self._node.stats()
+        without_s = trio.current_time() - self._led_at
+        if not system.leader:
+            is_long = without_s > QUORUM_SUPPORTS * stats["support_ms"] / 1_000
+            if is_long and self._leader and not self._is_lost:
+                self._is_lost = True
+                self._note("quorum", own.name, "has lost the quorum", "no majority elects a leader")
+            return
+        if self._is_lost:
+            why = f"there is a leader after {without_s:.0f} s without one"
+            self._note("quorum", own.name, "has a quorum again", why)
+        bequests = stats["elections_by_handover"] + stats["elections_by_farewell"]
+        if is_new := system.leader == own.node and system.term != self._term:
+            why = "it has won the first election since its start"
+            if self._leader == own.node:
+                why = "it had lost its majority, and was elected again"
+            elif self._leader:
+                former = self._roster.member(self._leader)
+                why = why_elected(former.name, former.state, was_left=bequests > self._bequests)
+            self._note("primary", own.name, "is the primary", why)
+        self._leader, self._term, self._led_at = system.leader, system.term, trio.current_time()
+        self._is_lost, self._bequests = False, bequests
+        for member in self._roster.members():
+            if member.state == "starting" or member.report is None:
+                continue
+            before = self._states.get(member.name, "running")
+            self._states[member.name] = member.state
+            # What has ended the last primary, nobody has written down.
+            is_news = member.state != before or (is_new and member.state != "running")
+            if system.leader == own.node and is_news:
+                why = _BECAUSE.get(member.state, "it says so")
+                self._note("member", member.name, f"is {member.state}", why)
+
+    def _note(self, kind: str, subject: str, what: str, why: str) -> None:
+        logger.info("%s %s", subject, what, extra={"fields": {"event": kind}})
+        self._waiting.append(
+            {
+                "time": self._node.now().isoformat(timespec="milliseconds"),
+                "kind": kind,
+                "subject": subject,
+                "what": f"{subject} {what}",
+                "why": why,
+                "term": self._node.group(SYSTEM_GROUP).term,
+                "position": sum(group.position for group in self._node.status()),
+                "members": {member.name: member.state for member in self._roster.members()},
+            }
+        )
+
+    async def write(self) -> None:
+        """Write what waits, each once; raises `PhantomError`, and the rest waits on."""
+        decisions, history = Journal(self._node, DECISIONS), Journal(self._node, HISTORY)
+        while self._waiting:
+            entry = self._waiting[0]
+            recent = await decisions.read(_RECENT)
+            # The outcome of the last try may have been unknown.
+            if not any((it["time"], it["what"]) == (entry["time"], entry["what"]) for it in recent):
+                is_primary = entry["kind"] == "primary"
+                entry |= _asked_for(entry, recent) if is_primary else {}
+                await decisions.append(entry, await history.writes(entry) if is_primary else ())
+            self._waiting.popleft()
+
+
+def _asked_for(elected: Entry, recent: list[Entry]) -> Entry:
+    """Return the reason of the switchover that has led to an election, if one has."""
+    term = elected["term"]
+    assert isinstance(term, int), "it was noted here"
+    for entry in reversed(recent):
+        if (entry["kind"], entry["subject"], entry.get("term")) == (
+            "switchover",
+            elected["subject"],
+            term - 1,
+        ):
+            return {"why": f"switchover: {entry['why']}"}
+    return {}

@@ -1,0 +1,124 @@
+"""What each member is like, as far as this node knows: its state, its lag and its tags.
+
+Each node measures itself, and tells the others. What they have told is half a second old.
+"""
+
+from collections import defaultdict
+from dataclasses import dataclass, replace
+
+import trio
+
+from phantomdb.cluster.availability.lag import LagMeter
+from phantomdb.cluster.disks import Disks, is_stalled
+from phantomdb.cluster.links import Links
+from phantomdb.core import Node
+from phantomdb.core.profile import Lag
+from phantomdb.wire import messages
+from phantomdb.wire.messages import GroupReport, NodeReport
+
+#: A member that is linked and has not reported for so long is paused or cut off, in seconds.
+SILENT_S = 5.0
+#: States of a member of which nothing comes.
+AWAY = ("unreachable", "stopped", "silent")
+
+
+@dataclass(frozen=True, slots=True)
+class Seen:
+    """A member; `report` is the last that has come.
+
+    `state` is `running`, `starting`, `stopping`, `degraded` (a full disk), `stalled` (one that does
+    not answer), or one of `AWAY`.
+    """
+
+    node: int
+    name: str
+    state: str
+    report: NodeReport | None
+
+    @property
+    def lag(self) -> Lag | None:
+        """What it misses, if that is known."""
+        if self.report is None or not self.report.has_caught_up or self.state in AWAY:
+            return None
+        return Lag(self.report.lag_bytes, self.report.lag_ms)
+
+    @property
+    def shuns_leading(self) -> bool:
+        """Whether it is tagged `nofailover`."""
+        return self.report is not None and self.report.tags.get("nofailover") == "true"
+
+
+class Roster:
+    """Tells of this node, and keeps what others tell."""
+
+    def __init__(self, node: Node, disks: Disks, links: Links, own: NodeReport) -> None:
+        """Of `own` stays what no time changes."""
+        self._node = node
+        self._disks = disks
+        self._links = links
+        self._own = own
+        self._told: dict[int, tuple[NodeReport, float]] = {}
+        self._meters: defaultdict[int, LagMeter] = defaultdict(LagMeter)
+
+    def linked(self, peer: int) -> None:
+        """Forget what a member has said over its last link: it may be another life, or release."""
+        self._told.pop(peer, None)
+
+    def heard(self, peer: int, report: NodeReport) -> None:
+        """Take what a member says of itself."""
+        self._told[peer] = (report, trio.current_time())
+
+    def heard_of_groups(self, report: GroupReport) -> None:
+        """Take what a leader says, unless it was deposed."""
+        terms = {group.id: group.term for group in self._node.status()}
+        for led in report.led():
+            if terms.get(led.group) == led.term:
+                self._meters[led.group].heard(led.commit, trio.current_time())
+
+    def tell(self, phase: str) -> None:
+        """Measure this node, and tell the others."""
+        now, groups = trio.current_time(), self._node.status()
+        for group in groups:
+            if group.leader == self._node.id:
+                self._meters[group.id].heard(group.applied, now)
+        lags = [self._meters[group.id].lag_s(group.applied, now) for group in groups]
+        position = sum(group.position for group in groups)
+        furthest = max([position, *(report.position for report, _ in self._told.values())])
+        is_behind = any(meter.is_behind for meter in self._meters.values())
+        self._own = replace(
+            self._own,
+            phase=phase,
+            position=position,
+            has_caught_up=None not in lags,
+            lag_bytes=furthest - position if is_behind else 0,
+            lag_ms=round(1_000 * max(lag or 0 for lag in lags)),
+        )
+        for peer in self._links.reading(messages.AVAILABILITY):
+            self._node.send_control(peer, messages.encode(self._own))
+
+    @property
+    def own(self) -> Seen:
+        """The member that runs here."""
+        return self.member(self._node.id)
+
+    def members(self) -> list[Seen]:
+        """Return all, by their numbers."""
+        return [self.member(number) for number in sorted(self._node.members)]
+
+    def member(self, number: int) -> Seen:
+        """Return one."""
+        now, is_own = trio.current_time(), number == self._node.id
+        report, heard_at = (self._own, now) if is_own else self._told.get(number, (None, now))
+        phase, disk = report.phase if report else "serving", self._disks.of(number)
+        if not is_own and number not in self._links.connected:
+            state = "stopped" if phase == "stopping" else "unreachable"
+        elif now - heard_at > SILENT_S:
+            state = "silent"
+        elif phase != "serving":
+            state = phase
+        elif is_stalled(disk):
+            state = "stalled"
+        else:
+            state = "degraded" if disk.is_short else "running"
+        name, _ = self._node.members[number]
+        return Seen(number, name, state, report)

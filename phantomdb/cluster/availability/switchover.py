@@ -1,0 +1,161 @@
+"""Leaderships go to one member: when somebody asks, when it was scheduled, or for a tag.
+
+Any node can see to it. It writes down why, and asks the leader of each group until the candidate
+leads them all: a primary that leads the rows too answers without a hop. Should that node end
+meanwhile, each group is led by one or the other, and nothing is left to be cleared up.
+"""
+
+import contextlib
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+import trio
+
+from phantomdb.base.errors import NoLeader, Refused, UnknownOutcome
+from phantomdb.catalog.keys import DECISIONS, SYSTEM_GROUP
+from phantomdb.cluster.availability.candidates import Choice, choose
+from phantomdb.cluster.availability.configuration import Configured
+from phantomdb.cluster.availability.roster import Roster, Seen
+from phantomdb.cluster.journal import Journal
+from phantomdb.core import Node
+from phantomdb.wire import messages
+from phantomdb.wire.messages import HandOver
+
+#: Between two requests to leaders that have not left yet, in seconds.
+ASK_AGAIN_S = 0.02
+#: How long they are asked, in supports: each try keeps writes waiting for one at most.
+PATIENCE_SUPPORTS = 3
+#: Requests that wait here; more are sent again.
+_WISHES_MAX = 64
+
+
+class NoSwitchover(Refused):
+    """The cluster is not as the request thinks, or nobody could take over."""
+
+
+@dataclass(frozen=True, slots=True)
+class Switchover:
+    """One that is possible now."""
+
+    former: Seen
+    term: int
+    candidate: Seen
+    rejected: Mapping[str, str]
+
+
+class Switcher:
+    """Plans switchovers, carries them out, and does this node's part in those of others."""
+
+    def __init__(self, node: Node, roster: Roster, configured: Configured) -> None:
+        self._node = node
+        self._roster = roster
+        self._configured = configured
+        self._decisions = Journal(node, DECISIONS)
+        self._send, self._wishes = trio.open_memory_channel[HandOver](_WISHES_MAX)
+
+    def plan(self, *, leader: str, candidate: str) -> Switchover:
+        """Plan one; a name that is empty is anybody's. Raises `NoSwitchover`, `NoLeader`."""
+        system = self._node.group(SYSTEM_GROUP)
+        if not system.leader:
+            hint = "A majority elects one by itself; fewer cannot be made to."
+            raise NoLeader("the cluster has no leader", hint=hint)
+        former = self._roster.member(system.leader)
+        if leader not in ("", former.name):
+            raise NoSwitchover("leader name does not match", hint=f"{former.name} leads.")
+        if candidate == former.name:
+            raise NoSwitchover(f"{candidate} is the leader already")
+        choice = self._choose(former.node, candidate)
+        if choice.chosen is not None:
+            return Switchover(former, system.term, choice.chosen, choice.rejected)
+        if candidate:
+            why = choice.rejected.get(candidate, "it is no member")
+            raise NoSwitchover(f"{candidate} cannot take over: {why}")
+        hint = " ".join(f"{name}: {why}." for name, why in choice.rejected.items())
+        raise NoSwitchover("nobody can take over", hint=hint)
+
+    def _choose(self, former: int, wanted: str) -> Choice:
+        most = self._configured.known.lag_bytes_max
+        return choose(self._roster.members(), former, wanted=wanted, lag_bytes_max=most)
+
+    def heir(self) -> int:
+        """Return whom this node should leave its groups to; 0 where the quickest will do."""
+        is_open = not any(member.shuns_leading for member in self._roster.members())
+        chosen = None if is_open else self._choose(self._node.id, "").chosen
+        return chosen.node if chosen else 0
+
+    async def carry_out(self, plan: Switchover, why: str) -> None:
+        """Return once the candidate leads; cancelled, it may lead some groups or all.
+
+        Raises `UnknownOutcome` if that takes too long, and what `Journal.append` does.
+        """
+        node, heir = self._node, plan.candidate
+        await self._decisions.append(
+            {
+                "kind": "switchover",
+                "subject": heir.name,
+                "what": f"{plan.former.name} is to hand over to {heir.name}",
+                "why": why,
+                "term": plan.term,
+                "rejected": plan.rejected,
+            }
+        )
+        with trio.move_on_after(PATIENCE_SUPPORTS * node.stats()["support_ms"] / 1_000):
+            while left := [group for group in node.status() if group.leader != heir.node]:
+                for group in left:
+                    wish = HandOver(group.id, group.term, heir.node)
+                    if group.leader == node.id:
+                        self.heard(wish)
+                    elif group.leader:
+                        node.send_control(group.leader, messages.encode(wish))
+                await trio.sleep(ASK_AGAIN_S)
+            await node.barrier(SYSTEM_GROUP)
+            return
+        hint = "`phantomdb ha list` shows who leads."
+        raise UnknownOutcome(f"{heir.name} has not taken over in time, and still may", hint=hint)
+
+    def heard(self, wish: HandOver) -> None:
+        """Take a request to leave a group."""
+        with contextlib.suppress(trio.WouldBlock):
+            self._send.send_nowait(wish)
+
+    async def run(self) -> None:
+        """Grant such requests, for ever."""
+        async for wish in self._wishes:
+            terms = {group.id: group.term for group in self._node.status()}
+            if terms.get(wish.group) == wish.term and wish.heir in self._node.members:
+                await self._node.leave(wish.group, wish.heir)
+
+    async def look(self) -> None:
+        """Do what is due without anybody asking; raises `PhantomError`."""
+        known, led, own = self._configured.known, self._node.led(), self._roster.own
+        if known.is_paused:
+            return
+        if SYSTEM_GROUP in led and self._is_due(known.scheduled):
+            await self._keep_schedule()
+        elif led and own.shuns_leading and (heir := self.heir()):
+            if SYSTEM_GROUP in led:
+                plan = self.plan(leader=own.name, candidate="")
+                await self.carry_out(plan, f"{own.name} is tagged nofailover")
+            else:
+                await self._node.leave(led[0], heir)
+
+    def _is_due(self, scheduled: Mapping[str, str]) -> bool:
+        return bool(scheduled) and datetime.fromisoformat(scheduled["at"]) <= self._node.now()
+
+    async def _keep_schedule(self) -> None:
+        """Take a switchover off the schedule, and then try it: so it is tried once at most."""
+        known, version = await self._configured.read()
+        due = known.scheduled
+        if known.is_paused or not self._is_due(due):
+            return
+        taken = replace(known, scheduled={}).write(version)
+        try:
+            plan = self.plan(leader=due["from"], candidate=due.get("to", ""))
+        except NoSwitchover as error:
+            what = f"the switchover of {due['at']} is dropped"
+            entry = {"kind": "schedule", "subject": due["from"], "what": what, "why": error.message}
+            await self._decisions.append(entry, [taken])
+        else:
+            await self._node.write_rows(SYSTEM_GROUP, [taken])
+            await self.carry_out(plan, f"it was scheduled for {due['at']}")

@@ -1,0 +1,86 @@
+"""Numbered entries in the system group that are only appended to: audit, decisions, history.
+
+- An entry commits together with the rows that it tells of, or neither does.
+- Each has the hash of the one before it, so one that was changed or taken out is seen.
+- The oldest go as new ones come.
+
+    key 0   the newest entry, once more: who appends names its version
+    key n   JSON {"id": n, "time": .., .., "previous": SHA-256 of the bytes of entry n - 1}
+"""
+
+import hashlib
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+from phantomdb.base.errors import Conflict, Corrupted
+from phantomdb.catalog.keys import SYSTEM_GROUP
+from phantomdb.core import Node
+from phantomdb.core.rows import RowSpan, RowWrite
+
+#: Entries that a journal keeps: years of what people do, in some tens of megabytes.
+KEPT = 100_000
+#: Entries that are read at once.
+PAGE_MAX = 1_000
+#: How often it is tried to append while others do.
+_TRIES = 16
+
+Entry = dict[str, object]
+
+
+@dataclass(frozen=True, slots=True)
+class Journal:
+    """One of them, by its relation."""
+
+    node: Node
+    relation: int
+
+    async def append(self, entry: Mapping[str, object], beside: Sequence[RowWrite] = ()) -> None:
+        """Write an entry, and other rows with it. Cancelled, it may still happen.
+
+        Raises what `Node.write_rows` does; `Conflict` if a row `beside` is not as it was seen.
+        """
+        for left in reversed(range(_TRIES)):
+            try:
+                await self.node.write_rows(SYSTEM_GROUP, [*await self.writes(entry), *beside])
+            except Conflict:
+                if not left:
+                    raise
+            else:
+                return
+
+    async def writes(self, entry: Mapping[str, object]) -> list[RowWrite]:
+        """Return what appends an entry unless somebody else has appended one first."""
+        [heads] = await self.node.read_rows(SYSTEM_GROUP, [RowSpan(self.relation, [0])])
+        number = json.loads(heads[0].value)["id"] + 1 if heads else 1
+        previous = _digest(heads[0].value) if heads else ""
+        time = self.node.now().isoformat(timespec="milliseconds")
+        value = json.dumps({"id": number, "time": time, **entry, "previous": previous}).encode()
+        gone = [RowWrite(self.relation, [number - KEPT], None, None)] if number > KEPT else []
+        return [
+            RowWrite(self.relation, [0], value, seen=heads[0].version if heads else 0),
+            RowWrite(self.relation, [number], value, seen=0),
+            *gone,
+        ]
+
+    async def read(self, count: int, *, upto: int | None = None) -> list[Entry]:
+        """Return the last entries, or those `upto` a number; the oldest is the first.
+
+        Raises what `Node.read_rows` does, and `Corrupted` if they do not follow each other.
+        """
+        assert 0 < count <= PAGE_MAX, f"{count} entries at once"
+        [heads] = await self.node.read_rows(SYSTEM_GROUP, [RowSpan(self.relation, [0])])
+        newest = json.loads(heads[0].value)["id"] if heads else 0
+        last = newest if upto is None else min(upto, newest)
+        spans = [RowSpan(self.relation, [n]) for n in range(max(last - count, 0) + 1, last + 1)]
+        found = await self.node.read_rows(SYSTEM_GROUP, spans) if spans else []
+        values = [row.value for rows in found for row in rows]
+        for before, value in pairwise(values):
+            if (entry := json.loads(value))["previous"] != _digest(before):
+                raise Corrupted(f"what stands before entry {entry['id']} is not what was written")
+        return [json.loads(value) for value in values]
+
+
+def _digest(value: bytes) -> str:
+    return hashlib.sha256(value).hexdigest()

@@ -1,0 +1,127 @@
+"""What a node has once its core is open: each service, made with those that it needs."""
+
+from importlib.metadata import version
+
+import trio
+
+from phantomdb.base.settings import NodeSettings
+from phantomdb.base.world import World
+from phantomdb.cluster.availability.chronicle import Chronicle
+from phantomdb.cluster.availability.configuration import Configured
+from phantomdb.cluster.availability.roster import Roster
+from phantomdb.cluster.availability.switchover import Switcher
+from phantomdb.cluster.control import Control
+from phantomdb.cluster.dialling import Dialler
+from phantomdb.cluster.disks import Disks
+from phantomdb.cluster.formation import Self
+from phantomdb.cluster.leftovers import Leftovers
+from phantomdb.cluster.links import Links, Where
+from phantomdb.cluster.membership import Membership
+from phantomdb.cluster.reports import Reports
+from phantomdb.consensus.elections import ElectionController
+from phantomdb.core import Node, Reactor
+from phantomdb.node.events import DoorEvents, Events
+from phantomdb.node.health import NodeHealth
+from phantomdb.node.housekeeping import Housekeeper
+from phantomdb.node.logs.disks import DiskLog
+from phantomdb.node.stopping import Stopping
+from phantomdb.session.decisions import Decisions
+from phantomdb.wire.messages import NodeReport
+
+#: Between two looks whether every group has a leader, in seconds.
+LEADERS_LOOK_S = 0.02
+
+
+class Parts:
+    """The services of one node."""
+
+    def __init__(
+        self,
+        node: Node,
+        reactor: Reactor,
+        world: World,
+        settings: NodeSettings,
+        *,
+        own: Self,
+        read_port: int,
+        stopping: Stopping,
+    ) -> None:
+        software = version("phantomdb")
+        self.node = node
+        self.membership = Membership(node, own)
+        where = Where(own.peer, self.membership.peer_address, settings.join)
+        dialler = Dialler(reactor, world.network)
+        self.links = Links(
+            node, reactor, dialler, world.random, settings.limits, software, where=where
+        )
+        disks = self._disks = Disks(node)
+        self._disk_log = DiskLog(disks)
+        self._reports = Reports(node, disks)
+        self._leftovers = Leftovers(node, lambda: self.links.connected)
+        first = NodeReport(
+            "starting",
+            software,
+            position=0,
+            has_caught_up=False,
+            lag_bytes=0,
+            lag_ms=0,
+            read_port=read_port,
+            tags=dict(settings.tags),
+        )
+        roster = self.roster = Roster(node, disks, self.links, first)
+        self.configured = Configured(node)
+        self.switcher = Switcher(node, roster, self.configured)
+        self.chronicle = Chronicle(node, roster)
+        stopping.heir = self.switcher.heir
+        self._elections = ElectionController(
+            world,
+            node.id,
+            sorted(node.members),
+            node.campaign,
+            lambda: disks.is_fit() and not (stopping.begun.is_set() or roster.own.shuns_leading),
+            network=settings.network,
+        )
+        self.health = NodeHealth(
+            node,
+            self.membership,
+            self._reports,
+            disks,
+            roster=roster,
+            configured=self.configured,
+            network=lambda: self._elections.network,
+        )
+
+    def events(self, doors: DoorEvents, nursery: trio.Nursery) -> Events:
+        """Return what hands each event to one of them."""
+        return Events(
+            doors,
+            self.links,
+            Decisions(self.node, nursery),
+            self._elections,
+            Control(self._reports, self._disks, self.roster, self.switcher),
+            leftovers=self._leftovers,
+            disks=self._disks,
+            disk_log=self._disk_log,
+            roster=self.roster,
+            chronicle=self.chronicle,
+        )
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        """Start them all; returns once statements can be answered, with the cluster's settings."""
+        nursery.start_soon(self._elections.run)
+        for number in sorted(self.node.members.keys() - {self.node.id}):
+            nursery.start_soon(self.links.keep, number)
+        while not all(group.leader for group in self.node.status()):
+            await trio.sleep(LEADERS_LOOK_S)
+        house = Housekeeper(self.membership, self._leftovers)
+        nursery.start_soon(house.announce)
+        nursery.start_soon(house.run)
+        nursery.start_soon(house.clear)
+        nursery.start_soon(self._disk_log.run)
+        nursery.start_soon(self._reports.run, lambda: self.links.connected)
+        nursery.start_soon(self.switcher.run)
+        reading = "read the cluster's configuration"
+        await house.see_to(reading, self.configured.follow)
+        nursery.start_soon(house.keep, reading, self.configured.follow)
+        nursery.start_soon(house.keep, "switch over", self.switcher.look)
+        nursery.start_soon(house.keep, "write decisions down", self.chronicle.write)

@@ -1,0 +1,104 @@
+"""`/config`: the cluster's configuration in Patroni's words.
+
+PATCH merges as RFC 7386 says, PUT replaces. What would have no effect here is refused, and not kept
+as if it had one.
+"""
+
+import json
+from dataclasses import replace
+
+from phantomdb.base.errors import PhantomError, UsageError
+from phantomdb.catalog.keys import DECISIONS
+from phantomdb.cluster.availability.configuration import Configuration
+from phantomdb.cluster.journal import Journal
+from phantomdb.core.profile import check_setting
+from phantomdb.serve.admin.calls import Call, Response, Routes, members, taken
+from phantomdb.serve.admin.login import Power
+
+#: Settings of one session or transaction, by how they begin: all together cannot have them.
+_OF_ONE = (
+    "role",
+    "session_authorization",
+    "transaction_",
+    "phantom.idempotency_key",
+    "phantom.session_token",
+)
+#: Parameters, and characters of one: each login sets them all.
+_PARAMETERS_MAX, _PARAMETER_CHARACTERS_MAX = 64, 1_024
+
+
+async def _get(call: Call) -> Response:
+    known, _ = await call.services.configured.read()
+    return Response.of(_shown(call, known))
+
+
+async def _set(call: Call) -> Response:
+    known, version = await call.services.configured.read()
+    shown = _shown(call, known)
+    sent = call.body(*shown)
+    wanted = _merged(shown if call.request.method == "PATCH" else {}, sent)
+    for name in ("ttl", "loop_wait"):
+        if wanted.get(name, shown[name]) != shown[name]:
+            hint = "Restart the nodes, one after another, with another --network."
+            raise UsageError(f"{name} follows from the network, and is {shown[name]}", hint=hint)
+    new = replace(
+        known,
+        is_paused=taken(wanted, "pause", default=False),
+        lag_bytes_max=taken(wanted, "maximum_lag_on_failover", Configuration().lag_bytes_max),
+        parameters=_parameters(wanted.get("postgresql", {})),
+    )
+    if new.lag_bytes_max < 0:
+        raise UsageError("maximum_lag_on_failover is 0 or more bytes")
+    if replace(new, is_paused=known.is_paused) != known:
+        call.caller.needs(Power.ADMIN)
+    writes = [new.write(version)]
+    if new.is_paused != known.is_paused:
+        what = f"maintenance {'begins' if new.is_paused else 'ends'}"
+        why = f"{call.caller.role} has asked for it"
+        entry = {"kind": "maintenance", "subject": "cluster", "what": what, "why": why}
+        writes += await Journal(call.services.node, DECISIONS).writes(entry)
+    await call.audit(sent, writes)
+    return await _get(call)
+
+
+def _shown(call: Call, known: Configuration) -> dict[str, object]:
+    stats = call.services.node.stats()
+    return {
+        "ttl": stats["support_ms"] // 1_000,
+        "loop_wait": stats["heartbeat_ms"] / 1_000,
+        "maximum_lag_on_failover": known.lag_bytes_max,
+        "pause": known.is_paused,
+        "postgresql": {"parameters": known.parameters},
+    }
+
+
+def _merged(old: object, patch: dict[str, object]) -> dict[str, object]:
+    new = dict(old) if isinstance(old, dict) else {}
+    for name, value in patch.items():
+        new[name] = _merged(new.get(name), value) if isinstance(value, dict) else value
+    return {name: value for name, value in new.items() if value is not None}
+
+
+def _parameters(postgresql: object) -> dict[str, str]:
+    sent: dict[str, object] = taken(
+        members(postgresql, "postgresql", ["parameters"]), "parameters", {}
+    )
+    if len(sent) > _PARAMETERS_MAX:
+        raise UsageError(f"there are at most {_PARAMETERS_MAX} parameters")
+    texts = {name: it if isinstance(it, str) else json.dumps(it) for name, it in sent.items()}
+    for name, text in texts.items():
+        is_plain = (name + text).isprintable() and len(name + text) <= _PARAMETER_CHARACTERS_MAX
+        if name.lower().startswith(_OF_ONE) or not is_plain:
+            raise UsageError(f'parameter "{name}" cannot be set so for all sessions')
+        try:
+            check_setting(name, text)
+        except PhantomError as error:
+            raise UsageError(error.message) from error
+    return texts
+
+
+ROUTES: Routes = {
+    ("GET", "/config"): (Power.MONITOR, _get),
+    ("PATCH", "/config"): (Power.OPERATOR, _set),
+    ("PUT", "/config"): (Power.ADMIN, _set),
+}

@@ -1,0 +1,113 @@
+"""From a request to its answer: the route, who asks, what an error becomes.
+
+Each request is a task. The reactor sends one at a time of a connection, and bounds those.
+"""
+
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+
+import trio
+
+from phantomdb.base.errors import (
+    Conflict,
+    Corrupted,
+    NoLeader,
+    NotSupported,
+    PhantomError,
+    UnknownOutcome,
+    UsageError,
+)
+from phantomdb.cluster.availability.switchover import NoSwitchover
+from phantomdb.core import Reactor
+from phantomdb.core.events import HttpRequest
+from phantomdb.serve.admin import config, patroni, records
+from phantomdb.serve.admin.calls import Call, Response, Routes, Services
+from phantomdb.serve.admin.login import Caller, Guesses, NoLogin, NotAllowed, TooManyGuesses, log_in
+from phantomdb.serve.health import Health
+
+logger = logging.getLogger(__name__)
+
+ROUTES: Routes = patroni.ROUTES | config.ROUTES | records.ROUTES
+#: How long a request may take, in seconds: a wait for a leader and a switchover over a far network.
+PATIENCE_S = 30.0
+#: How often a request begins again whose rows somebody else has written meanwhile.
+_REPEATS = 3
+#: The first class that an error is of has its status; all others are 503.
+_STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
+    (UsageError, 400),
+    (TooManyGuesses, 429),
+    (NoLogin, 401),
+    (NotAllowed, 403),
+    (Conflict, 409),
+    (NoSwitchover, 412),
+    (Corrupted, 500),
+    (NotSupported, 501),
+)
+
+
+class AdminDoor:
+    """Answers what the reactor does not."""
+
+    def __init__(
+        self, reactor: Reactor, nursery: trio.Nursery, health: Callable[[], Health]
+    ) -> None:
+        self._reactor = reactor
+        self._nursery = nursery
+        self._health = health
+        self._guesses = Guesses()
+        #: None until the node's core is open.
+        self.services: Services | None = None
+
+    def asked(self, request: HttpRequest) -> None:
+        """Take a request."""
+        self._nursery.start_soon(self._serve, request)
+
+    async def _serve(self, request: HttpRequest) -> None:
+        late = UnknownOutcome(f"no end after {PATIENCE_S:g} s", hint="See `phantomdb audit`.")
+        response = _refusal(late)
+        with trio.move_on_after(PATIENCE_S):
+            try:
+                response = await self._answer(request)
+            except PhantomError as error:
+                response = _refusal(error)
+                if isinstance(error, NoLogin | NotAllowed):
+                    what = f"{request.method} {request.path} from {request.whence}"
+                    logger.warning("%s is refused: %s", what, error.message)
+        headers = [("content-type", response.content_type), *response.headers]
+        self._reactor.respond(request.connection, response.status, headers, response.body)
+
+    async def _answer(self, request: HttpRequest) -> Response:
+        method = "GET" if request.method in ("HEAD", "OPTIONS") else request.method
+        if method == "GET" and request.path in patroni.VIEWS:
+            return patroni.VIEWS[request.path](self._health())
+        if (method, request.path) not in ROUTES:
+            return _no_route(method, request.path)
+        if self.services is None:
+            raise NoLeader("this node is starting")
+        power, route = ROUTES[method, request.path]
+        caller = await log_in(self.services.node, request, self._guesses) if power else Caller()
+        caller.needs(power)
+        call = Call(request, caller, self.services)
+        for _ in range(_REPEATS):
+            with suppress(Conflict):
+                return await route(call)
+        return await route(call)
+
+
+def _no_route(method: str, path: str) -> Response:
+    allowed = [it for it, of in ROUTES if of == path]
+    if method == "GET" and not allowed:
+        paths = ["/primary", "/replica", "/liveness", "/readiness", *patroni.VIEWS]
+        return Response.of({"error": f"no {path} here", "paths": paths}, 404)
+    response = Response.of({"error": f"{method} is not allowed"}, 405)
+    return replace(response, headers=(("allow", ", ".join(allowed or ["GET"])),))
+
+
+def _refusal(error: PhantomError) -> Response:
+    status = next((status for cls, status in _STATUSES if isinstance(error, cls)), 503)
+    told = {"error": error.message, "hint": error.hint, "sqlstate": error.sqlstate}
+    challenge = ("www-authenticate", 'Basic realm="PhantomDB", charset="UTF-8"')
+    headers = (challenge,) if isinstance(error, NoLogin) else ()
+    return replace(Response.of(told, status), headers=headers)

@@ -1,0 +1,141 @@
+"""Patroni 4's paths beside the health checks, which `rust_core/node/src/health` answers.
+
+An act is checked, then its audit row is committed, then it is done: no row, no act.
+"""
+
+from collections.abc import Callable
+from dataclasses import asdict, replace
+
+from phantomdb.base.errors import NotSupported, Refused, UsageError
+from phantomdb.catalog.keys import HISTORY, SYSTEM_GROUP
+from phantomdb.cluster.availability.switchover import NoSwitchover, Switchover
+from phantomdb.cluster.journal import Journal
+from phantomdb.serve.admin.calls import Call, Response, Routes, taken
+from phantomdb.serve.admin.login import Power
+from phantomdb.serve.health import Health
+
+#: The last terms that `/history` tells of; anybody may ask for it.
+_HISTORY_MAX = 100
+#: The longest that a node may be told to wait for its sessions, in seconds.
+_GRACE_S_MAX = 3_600
+
+
+def cluster(health: Health) -> Response:
+    """Tell of members and groups; what Patroni leaves out where it is not so is left out."""
+    told = asdict(health.cluster())
+    for member in told["members"]:
+        lag = "unknown" if member["lag"] is None else member["lag"]
+        member.update(lag=lag, receive_lag=lag, replay_lag=lag)
+    optional = ("pause", "scheduled_switchover")
+    return Response.of({name: it for name, it in told.items() if it or name not in optional})
+
+
+async def _history(call: Call) -> Response:
+    rows = await Journal(call.services.node, HISTORY).read(_HISTORY_MAX)
+    names = ("term", "position", "why", "time", "subject")
+    return Response.of([[row[name] for name in names] for row in rows])
+
+
+async def _switchover(call: Call) -> Response:
+    body = call.body("leader", "candidate", "member", "scheduled_at")
+    leader, candidate = (
+        taken(body, "leader", ""),
+        taken(body, "candidate", taken(body, "member", "")),
+    )
+    if not leader:
+        raise UsageError("a switchover names the leader that it is from")
+    plan = call.services.switcher.plan(leader=leader, candidate=candidate)
+    if not (at := taken(body, "scheduled_at", "")):
+        return await _hand_over(call, plan, "switched")
+    scheduled = {"at": call.future(at).isoformat(), "from": leader}
+    scheduled |= {"to": candidate} if candidate else {}
+    known, version = await call.services.configured.read()
+    if known.is_paused:
+        raise NoSwitchover("nothing is scheduled while the cluster is paused")
+    await call.audit(scheduled, [replace(known, scheduled=scheduled).write(version)])
+    await call.services.configured.read()
+    return Response.saying("Switchover scheduled", 202)
+
+
+async def _unschedule_switchover(call: Call) -> Response:
+    known, version = await call.services.configured.read()
+    if not known.scheduled:
+        return Response.of({"error": "no switchover is scheduled"}, 404)
+    await call.audit(known.scheduled, [replace(known, scheduled={}).write(version)])
+    await call.services.configured.read()
+    return Response.saying("scheduled switchover deleted")
+
+
+async def _failover(call: Call) -> Response:
+    body = call.body("leader", "candidate", "member")
+    if not (candidate := taken(body, "candidate", taken(body, "member", ""))):
+        raise UsageError("a failover names its candidate")
+    plan = call.services.switcher.plan(leader=taken(body, "leader", ""), candidate=candidate)
+    return await _hand_over(call, plan, "failed")
+
+
+async def _hand_over(call: Call, plan: Switchover, how: str) -> Response:
+    await call.audit({"from": plan.former.name, "to": plan.candidate.name})
+    await call.services.switcher.carry_out(plan, f"{call.caller.role} has asked for it")
+    return Response.saying(f'Successfully {how} over to "{plan.candidate.name}"')
+
+
+async def _restart(call: Call) -> Response:
+    body, process = call.body("role", "schedule"), call.services.process
+    role = "primary" if SYSTEM_GROUP in call.services.node.led() else "replica"
+    if taken(body, "role", role) != role:
+        raise Refused(f"this node is a {role}")
+    at = call.future(text) if (text := taken(body, "schedule", "")) else None
+    await call.audit(body)
+    if at is None:
+        process.stop(restarts=True)
+        return Response.saying("restarting", 202)
+    process.restarts_at = at
+    return Response.saying("Restart scheduled", 202)
+
+
+async def _unschedule_restart(call: Call) -> Response:
+    if call.services.process.restarts_at is None:
+        return Response.of({"error": "no restart is scheduled"}, 404)
+    await call.audit({})
+    call.services.process.restarts_at = None
+    return Response.saying("scheduled restart deleted")
+
+
+async def _reload(call: Call) -> Response:
+    await call.audit(call.body())
+    call.services.process.reload()
+    return Response.saying("reload scheduled", 202)
+
+
+async def _stop(call: Call) -> Response:
+    body = call.body("grace_s")
+    grace_s = None if body.get("grace_s") is None else taken(body, "grace_s", 0)
+    if not 0 <= (grace_s or 0) <= _GRACE_S_MAX:
+        raise UsageError(f"grace_s is 0 to {_GRACE_S_MAX}")
+    await call.audit(body)
+    call.services.process.stop(grace_s=grace_s)
+    return Response.saying("shutdown scheduled", 202)
+
+
+async def _reinitialize(_call: Call) -> Response:
+    hint = "Members are those that the cluster was formed with."
+    raise NotSupported("reinitializing a node is not supported", hint=hint)
+
+
+#: What anybody is told, in every phase of a node.
+VIEWS: dict[str, Callable[[Health], Response]] = {
+    "/cluster": cluster,
+    "/metrics": lambda health: Response(200, *health.metrics()),
+}
+ROUTES: Routes = {
+    ("GET", "/history"): (Power.NONE, _history),
+    ("POST", "/switchover"): (Power.OPERATOR, _switchover),
+    ("DELETE", "/switchover"): (Power.OPERATOR, _unschedule_switchover),
+    ("POST", "/failover"): (Power.OPERATOR, _failover),
+    ("POST", "/restart"): (Power.OPERATOR, _restart),
+    ("DELETE", "/restart"): (Power.OPERATOR, _unschedule_restart),
+    ("POST", "/reload"): (Power.OPERATOR, _reload),
+    ("POST", "/sigterm"): (Power.OPERATOR, _stop),
+    ("POST", "/reinitialize"): (Power.ADMIN, _reinitialize),
+}

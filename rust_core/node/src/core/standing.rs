@@ -1,0 +1,45 @@
+//! What the node is just now, for health checks and for its sessions.
+
+use std::sync::Arc;
+
+use phantom_base::{GroupId, Nanos, NodeId};
+
+use super::NodeCore;
+use crate::health::{Profile, Standing};
+
+/// How old what sessions know of their node's lease may be. Statements come a hundred times as often.
+const STALE_NS: Nanos = 1_000_000;
+
+impl NodeCore {
+    /// What the node is in this moment.
+    pub fn standing(&mut self) -> Standing {
+        let replication = &mut self.replication;
+        let leased = replication.leased_stamp(GroupId::SYSTEM);
+        let (position, newest) = replication.position();
+        Standing {
+            is_primary: leased.is_some(),
+            term: replication.term(GroupId::SYSTEM),
+            hlc: leased.unwrap_or_else(|| replication.hlc()),
+            has_leaders: replication
+                .groups()
+                .all(|group| replication.leader(group) != NodeId::NONE),
+            position,
+            newest,
+            disk_waits_ns: self.disk.oldest(),
+            is_short: replication.disk().is_short(),
+        }
+    }
+
+    /// Takes what the control plane says of the node.
+    pub fn describe(&mut self, profile: Arc<Profile>) {
+        self.sessions.describe(profile);
+    }
+
+    /// Tells sessions, which are about to go on, whether this is the primary.
+    pub(super) fn renew_role(&mut self, now: Nanos) {
+        if now >= self.role_until {
+            self.role_until = now + STALE_NS;
+            self.sessions.stand_by(self.replication.leased_stamp(GroupId::SYSTEM).is_none());
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! Health checks: the paths that balancers and orchestrators ask, with the codes and bodies of Patroni 4.
+//!
+//! Each answer has the term and the clock at which it was true, in a header too, for OPTIONS has no body. Whoever
+//! looks for two primaries compares these: the times at which answers arrive convict the innocent.
+
+use phantom_base::Nanos;
+use phantom_types::{Datum, SessionFormat, format};
+use phantom_wire::http::{Request, Response};
+
+use super::{Phase, Profile, Standing, time_of};
+
+/// A disk that has not answered for so long is no slow one.
+const STALL_NS: Nanos = 1_000_000_000;
+/// A replica that may be older is sent nobody: its bounded reads would go to the leader.
+const LAG_MS_MAX: u64 = 5_000;
+/// A control plane that has said nothing for so long plans no query either.
+const SILENCE_NS: Nanos = 10_000_000_000;
+
+/// All that answers are made of.
+#[derive(Clone, Copy, Debug)]
+pub struct Health<'a> {
+    /// What the core knows.
+    pub standing: Standing,
+    /// What the control plane has said.
+    pub profile: &'a Profile,
+    /// How long ago that was.
+    pub age_ns: Nanos,
+}
+
+/// The answer to a check.
+#[derive(Debug)]
+pub struct Checked {
+    /// What is said.
+    pub response: Response,
+    /// Whether a balancer sends clients here for it.
+    pub invites: bool,
+}
+
+impl Health<'_> {
+    /// Answers a request, if it is a check.
+    pub fn check(&self, request: &Request) -> Option<Checked> {
+        if !matches!(request.method.as_str(), "GET" | "HEAD" | "OPTIONS") {
+            return None;
+        }
+        let Standing { is_primary, has_leaders, term, hlc, .. } = self.standing;
+        let serves = self.profile.phase == Phase::Serving;
+        let is_fit = serves && self.standing.disk_waits_ns <= STALL_NS && self.age_ns < SILENCE_NS;
+        let primary = serves && is_primary;
+        let takes_reads = is_fit && !is_primary && self.is_tagged_for(request);
+        let replica = takes_reads
+            && self.is_near(request)
+            && self.profile.lag.is_some_and(|(_, ms)| ms <= LAG_MS_MAX);
+        let (holds, routes) = match request.path.as_str() {
+            "/" | "/primary" | "/read-write" | "/master" | "/leader" => (primary, true),
+            // Each member votes.
+            "/replica" | "/sync" | "/synchronous" | "/quorum" => (replica, true),
+            "/async" | "/asynchronous" | "/standby-leader" | "/standby_leader" => (false, true),
+            "/read-only-sync" | "/read-only-synchronous" | "/read-only-quorum" => {
+                (primary || replica, true)
+            }
+            "/read-only" => (primary || takes_reads && self.is_near(request), true),
+            "/writable" => (is_fit && has_leaders, true),
+            "/health" => (serves, false),
+            "/readiness" => (is_fit && has_leaders && (is_primary || self.is_near(request)), false),
+            "/liveness" | "/patroni" => (true, false),
+            _ => return None,
+        };
+        let body = match request.path.as_str() {
+            _ if request.method == "OPTIONS" => String::new(),
+            "/liveness" => r#"{"state": "running"}"#.to_owned(),
+            "/readiness" => self.readiness(holds),
+            _ => self.description(),
+        };
+        let mut response = Response::json(if holds { 200 } else { 503 }, body);
+        response.headers.push(("phantomdb-moment".to_owned(), format!("{} {}", term.0, hlc.0)));
+        Some(Checked { response, invites: holds && routes })
+    }
+
+    /// Whether it wants readers, and has each tag that they ask for by `tag_NAME=VALUE`.
+    fn is_tagged_for(&self, request: &Request) -> bool {
+        let has = |name, value: &str| {
+            self.profile.tags.iter().any(|(it, its)| it == name && its.eq_ignore_ascii_case(value))
+        };
+        let mut asked = request
+            .parameters()
+            .filter_map(|(name, value)| Some((name.strip_prefix("tag_")?, value)));
+        !has("noloadbalance", "true") && asked.all(|(name, value)| has(name, value))
+    }
+
+    /// Whether it misses no more than `lag=` allows, in bytes or in time. What is no amount allows nothing.
+    fn is_near(&self, request: &Request) -> bool {
+        let allows = |amount: &str| {
+            let (bytes, ms) = self.profile.lag?;
+            let unit = amount.trim_start_matches(|it: char| it.is_ascii_digit());
+            let number: u64 = amount.strip_suffix(unit)?.parse().ok()?;
+            let (lag, factor) = match unit {
+                "" | "B" => (bytes, 1),
+                "kB" => (bytes, 1 << 10),
+                "MB" => (bytes, 1 << 20),
+                "GB" => (bytes, 1 << 30),
+                "TB" => (bytes, 1 << 40),
+                "ms" => (ms, 1),
+                "s" => (ms, 1_000),
+                _ => return None,
+            };
+            Some(lag <= number.saturating_mul(factor))
+        };
+        request.parameters().all(|(name, amount)| name != "lag" || allows(amount) == Some(true))
+    }
+
+    fn readiness(&self, is_ready: bool) -> String {
+        let Standing { has_leaders, disk_waits_ns, is_short, .. } = self.standing;
+        let said = |why: &str| format!("\"{why}\"");
+        let (state, why) = match self.profile.phase {
+            Phase::Stopping => ("stopping", String::new()),
+            Phase::Starting => ("starting", self.profile.why.clone()),
+            Phase::Serving if disk_waits_ns > STALL_NS => {
+                let seconds = std::time::Duration::from_nanos(disk_waits_ns).as_secs_f64();
+                ("stalled", said(&format!("its disk has not answered for {seconds:.1} s")))
+            }
+            Phase::Serving if self.age_ns >= SILENCE_NS => {
+                ("stalled", said("its control plane does not answer"))
+            }
+            Phase::Serving if !has_leaders => ("degraded", said("a group has no leader")),
+            Phase::Serving if !is_ready => ("serving", said("it lags")),
+            Phase::Serving if is_short => ("degraded", said("its disk is full")),
+            Phase::Serving => ("serving", String::new()),
+        };
+        let why = if why.is_empty() { why } else { format!(r#", "why": {why}"#) };
+        format!(r#"{{"ready": {is_ready}, "state": "{state}"{why}}}"#)
+    }
+
+    fn description(&self) -> String {
+        let Standing { is_primary, term, hlc, position, newest, .. } = self.standing;
+        let state = match self.profile.phase {
+            Phase::Starting => "starting",
+            Phase::Serving => "running",
+            Phase::Stopping => "stopping",
+        };
+        let (role, log) = if is_primary {
+            ("primary", format!(r#""location": {position}"#))
+        } else {
+            let places =
+                format!(r#""received_location": {position}, "replayed_location": {position}"#);
+            let time = time_of(newest).map_or_else(|| "null".to_owned(), shown);
+            ("replica", format!(r#"{places}, "replayed_timestamp": {time}, "paused": false"#))
+        };
+        let moment = format!(r#""timeline": {}, "hlc": {}"#, term.0, hlc.0);
+        let rest = &self.profile.description;
+        format!(r#"{{"state": "{state}", "role": "{role}", "xlog": {{{log}}}, {moment}{rest}}}"#)
+    }
+}
+
+/// Microseconds since 2000-01-01 UTC as a string of JSON.
+fn shown(time: i64) -> String {
+    let mut text = String::new();
+    let format = SessionFormat::default();
+    format::write_text(&Datum::TimestampTz(time), &format, &mut text);
+    format!("\"{text}:00\"")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ASKED: &str = "/primary /replica /replica?lag=1kB /replica?lag=1s /replica?lag=x /replica?tag_zone=a /async \
+                         /read-only /writable /health /readiness /liveness";
+
+    /// The checks that a serving replica passes after a change.
+    fn passed(change: impl FnOnce(&mut Standing, &mut Profile, &mut Nanos)) -> String {
+        let mut standing = Standing { has_leaders: true, ..Standing::default() };
+        let mut profile =
+            Profile { phase: Phase::Serving, lag: Some((1_025, 1_001)), ..Profile::default() };
+        let mut age_ns = 0;
+        change(&mut standing, &mut profile, &mut age_ns);
+        let passes = |target: &&str| {
+            let (path, query) = target.split_once('?').unwrap_or((target, ""));
+            let request = Request {
+                method: "GET".into(),
+                path: path.into(),
+                query: query.into(),
+                ..Request::default()
+            };
+            let checked = Health { standing, profile: &profile, age_ns }.check(&request);
+            checked.expect("it is a check").response.status == 200
+        };
+        ASKED.split(' ').filter(passes).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn each_path_follows_role_phase_lag_and_tags() {
+        const FIT: &str = "/writable /health /readiness /liveness";
+        let tag = |name: &str, value: &str| vec![(name.to_owned(), value.to_owned())];
+        let reads = |passed: &str| format!("{passed}/read-only {FIT}");
+        assert_eq!(passed(|_, _, _| ()), reads("/replica "));
+        assert_eq!(passed(|it, _, _| it.is_primary = true), reads("/primary "));
+        assert_eq!(
+            passed(|_, it, _| it.lag = Some((1_024, 1_000))),
+            reads("/replica /replica?lag=1kB /replica?lag=1s ")
+        );
+        assert_eq!(passed(|_, it, _| it.lag = Some((0, LAG_MS_MAX + 1))), reads(""));
+        assert_eq!(passed(|_, it, _| it.lag = None), reads(""));
+        assert_eq!(
+            passed(|_, it, _| it.tags = tag("zone", "a")),
+            reads("/replica /replica?tag_zone=a ")
+        );
+        assert_eq!(passed(|_, it, _| it.tags = tag("noloadbalance", "true")), FIT);
+        assert_eq!(
+            passed(|it, _, _| it.has_leaders = false),
+            "/replica /read-only /health /liveness"
+        );
+        assert_eq!(passed(|it, _, _| it.disk_waits_ns = STALL_NS + 1), "/health /liveness");
+        assert_eq!(passed(|_, _, age| *age = SILENCE_NS), "/health /liveness");
+        for phase in [Phase::Starting, Phase::Stopping] {
+            assert_eq!(
+                passed(|own, it, _| (own.is_primary, it.phase) = (true, phase)),
+                "/liveness"
+            );
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! One primary at a time: the judge of every run, and the ways to split a brain.
+
+use phantom_base::{GroupId, Map, NodeId, Term, Timestamp};
+use phantom_node::core::NodeCore;
+use phantom_node::health::{Phase, Profile};
+use phantom_reactor::traffic::{Event, Verb};
+use phantom_wire::http::Response;
+
+use crate::client::Client;
+use crate::cluster::{ADMIN, Cluster, MS, Plan};
+
+/// Who was the primary of each term, from when to when by its clock.
+#[derive(Debug, Default)]
+pub struct Primaries(Map<Term, (NodeId, Timestamp, Timestamp)>);
+
+impl Primaries {
+    /// Notes what a node would answer `/primary` from in this moment.
+    pub fn ask(&mut self, node: NodeId, core: &mut NodeCore) {
+        let standing = core.standing();
+        if !standing.is_primary {
+            return;
+        }
+        let (term, at) = (standing.term, standing.hlc);
+        let (only, _, last) = self.0.entry(term).or_insert((node, at, at));
+        assert_eq!(*only, node, "two primaries in term {term}");
+        *last = at.max(*last);
+        let is_late = self
+            .0
+            .range(term.next()..)
+            .any(|(_, (other, first, _))| *other != node && *first <= at);
+        let is_early =
+            self.0.range(..term).any(|(_, (other, _, last))| *other != node && at <= *last);
+        assert!(!is_late && !is_early, "{node} is the primary at {at:?} beside another: {self:?}");
+    }
+}
+
+const CHECK: &[u8] = b"OPTIONS /primary HTTP/1.0\r\n\r\n";
+
+fn serving(seed: u64) -> Cluster {
+    let mut cluster = Cluster::serving(Plan { seed, ..Plan::of(3) });
+    for n in 0..3 {
+        cluster.post(
+            n,
+            Verb::Describe(Profile { phase: Phase::Serving, ..Profile::default() }.into()),
+        );
+    }
+    cluster
+}
+
+/// Waits for a primary that is not `former`.
+fn primary(cluster: &mut Cluster, former: Option<usize>) -> usize {
+    cluster.calm_until("there is a primary", |cluster| {
+        (0..3).find(|n| Some(*n) != former && cluster.core(*n).standing().is_primary)
+    })
+}
+
+fn asking(cluster: &Cluster, n: usize, request: &[u8]) -> Client {
+    let mut client = Client::dial(cluster, n, ADMIN);
+    client.say(request);
+    client
+}
+
+fn statuses(cluster: &mut Cluster, mut client: Client) -> Vec<u16> {
+    cluster.until_ended(&mut client);
+    let heard = String::from_utf8(client.heard.clone()).unwrap();
+    heard.split("HTTP/1.1 ").skip(1).map(|answer| answer[..3].parse().unwrap()).collect()
+}
+
+fn check(cluster: &mut Cluster, n: usize) -> u16 {
+    let client = asking(cluster, n, CHECK);
+    statuses(cluster, client)[0]
+}
+
+#[test]
+fn a_paused_primary_wakes_to_say_no_though_nobody_tells_it() {
+    for seed in 0..8 {
+        let mut cluster = serving(seed);
+        let old = primary(&mut cluster, None);
+        assert_eq!(check(&mut cluster, old), 200);
+        cluster.nodes[old].paused_until = u64::MAX;
+        cluster.part(old, (old + 1) % 3);
+        cluster.part(old, (old + 2) % 3);
+        let waiting = asking(&cluster, old, CHECK);
+        let new = primary(&mut cluster, Some(old));
+        assert_eq!(check(&mut cluster, new), 200);
+        cluster.steps(100 << seed);
+        cluster.nodes[old].paused_until = 0;
+        assert_eq!(statuses(&mut cluster, waiting), [503]);
+    }
+}
+
+#[test]
+fn a_primary_that_is_heard_by_nobody_or_hears_nobody_is_none() {
+    for seed in 0..8 {
+        let mut cluster = serving(seed);
+        let old = primary(&mut cluster, None);
+        for other in [(old + 1) % 3, (old + 2) % 3] {
+            let (from, to) = if seed % 2 == 0 { (old, other) } else { (other, old) };
+            cluster.net.cut(from, to);
+        }
+        cluster.nodes[(seed % 3) as usize].clock.run_ahead(seed * 5 * MS);
+        let new = primary(&mut cluster, Some(old));
+        assert_eq!([check(&mut cluster, old), check(&mut cluster, new)], [503, 200]);
+    }
+}
+
+#[test]
+fn a_leader_is_the_primary_only_while_its_lease_lasts() {
+    let mut cluster = serving(1);
+    let old = primary(&mut cluster, None);
+    cluster.steps(1_000);
+    cluster.part(old, (old + 1) % 3);
+    cluster.part(old, (old + 2) % 3);
+    // It finds out a moment later that it has no majority: others may have voted by then.
+    cluster.until("it is the primary no more", |cluster| !cluster.core(old).standing().is_primary);
+    assert_eq!(cluster.leader(old, GroupId::SYSTEM), cluster.nodes[old].id.0);
+}
+
+#[test]
+fn leadership_goes_to_whom_it_is_left_or_stays() {
+    let mut cluster = serving(1);
+    for step in [1, 2, 2, 1, 1, 1] {
+        cluster.steps(500);
+        let old = primary(&mut cluster, None);
+        let heir = (old + step) % 3;
+        cluster.post(old, Verb::Leave(1, GroupId::SYSTEM, cluster.nodes[heir].id));
+        assert_eq!(primary(&mut cluster, Some(old)), heir);
+    }
+    let old = primary(&mut cluster, None);
+    let away = (old + 1) % 3;
+    cluster.nodes[away].paused_until = u64::MAX;
+    cluster.steps(3_000);
+    cluster.post(old, Verb::Leave(1, GroupId::SYSTEM, cluster.nodes[away].id));
+    cluster.steps(100);
+    assert_eq!(check(&mut cluster, old), 200);
+}
+
+#[test]
+fn what_waits_for_the_control_plane_holds_up_its_own_connection_alone() {
+    let mut cluster = serving(1);
+    let n = primary(&mut cluster, None);
+    let mut slow =
+        asking(&cluster, n, &[b"GET /cluster HTTP/1.1\r\nHost: h\r\n\r\n", CHECK].concat());
+    let conn = cluster.calm_until("the control plane is asked", |cluster| {
+        slow.pump();
+        cluster.take_told(n).into_iter().find_map(|event| match event {
+            Event::Http { conn, .. } => Some(conn),
+            _ => None,
+        })
+    });
+    assert_eq!(check(&mut cluster, n), 200);
+    for status in [202, 500] {
+        cluster.post(n, Verb::Respond(conn, Response::json(status, String::new())));
+    }
+    assert_eq!(statuses(&mut cluster, slow), [202, 200], "in their order, and each once");
+}

@@ -1,0 +1,59 @@
+//! `pg_stat_database`: what the sessions of one node have done. What nobody counts is NULL.
+
+use std::ops::AddAssign;
+
+use phantom_base::{Map, Result};
+use phantom_types::EncodedRows;
+
+use super::{Rows, relation};
+use crate::catalog::CatalogSnapshot;
+
+/// The OID of `pg_stat_database`.
+pub const DATABASES: u32 = 12_266;
+
+/// What some sessions have done.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Usage {
+    /// How many there were.
+    pub sessions: i64,
+    /// How many of them have not ended.
+    pub open: i32,
+    /// Their transactions that ended well.
+    pub commits: i64,
+    /// The others.
+    pub rollbacks: i64,
+}
+
+impl AddAssign for Usage {
+    fn add_assign(&mut self, more: Self) {
+        self.sessions += more.sessions;
+        self.open += more.open;
+        self.commits += more.commits;
+        self.rollbacks += more.rollbacks;
+    }
+}
+
+/// Its rows, of what was done in databases by their OIDs, `since` so many microseconds after 2000-01-01 UTC.
+///
+/// # Errors
+/// `54000` for one that is too long.
+pub fn databases(
+    catalog: &CatalogSnapshot,
+    usage: &Map<u32, Usage>,
+    since: Option<i64>,
+) -> Result<EncodedRows> {
+    let mut rows = Rows::of(relation(DATABASES).expect("it is in the list"));
+    for database in catalog.databases() {
+        let usage = usage.get(&database.oid).copied().unwrap_or_default();
+        rows.add(&[
+            ("datid", database.oid.into()),
+            ("datname", (&*database.name).into()),
+            ("numbackends", usage.open.into()),
+            ("xact_commit", usage.commits.into()),
+            ("xact_rollback", usage.rollbacks.into()),
+            ("sessions", usage.sessions.into()),
+            ("stats_reset", since.into()),
+        ])?;
+    }
+    Ok(rows.finish())
+}

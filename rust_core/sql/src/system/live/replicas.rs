@@ -1,0 +1,70 @@
+//! `pg_stat_replication` and `pg_replication_slots`: the other nodes, as a primary of PostgreSQL shows its standbys.
+
+use phantom_base::Result;
+use phantom_types::EncodedRows;
+
+use super::{Rows, relation};
+
+/// The OID of `pg_stat_replication`.
+pub const REPLICATION: u32 = 12_227;
+/// The OID of `pg_replication_slots`.
+pub const SLOTS: u32 = 12_257;
+
+/// Another node, as it has told of itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShownReplica {
+    /// Its number, which no session has for a pid.
+    pub node: i32,
+    /// Its name.
+    pub name: String,
+    /// Where it is.
+    pub host: String,
+    /// Whether there is a link to it.
+    pub is_linked: bool,
+    /// Bytes of entries that it has applied.
+    pub position: Option<i64>,
+    /// How old what it has may be, in microseconds; `None` before it has caught up once.
+    pub lag_us: Option<i64>,
+}
+
+/// The rows of `pg_stat_replication`: one for each that is linked. A node tells one position, that which all
+/// steps have reached.
+///
+/// # Errors
+/// `54000` for one that is too long.
+pub fn replication(replicas: &[ShownReplica]) -> Result<EncodedRows> {
+    let mut rows = Rows::of(relation(REPLICATION).expect("it is in the list"));
+    for replica in replicas.iter().filter(|replica| replica.is_linked) {
+        let mut row = vec![
+            ("pid", replica.node.into()),
+            ("application_name", (&replica.name).into()),
+            ("client_addr", (&replica.host).into()),
+            ("state", if replica.lag_us.is_some() { "streaming" } else { "catchup" }.into()),
+            ("replay_lag", replica.lag_us.into()),
+        ];
+        let steps = ["sent_lsn", "write_lsn", "flush_lsn", "replay_lsn"];
+        row.extend(steps.map(|step| (step, replica.position.into())));
+        rows.add(&row)?;
+    }
+    Ok(rows.finish())
+}
+
+/// The rows of `pg_replication_slots`: the log is kept for each, linked or not.
+///
+/// # Errors
+/// `54000` for one that is too long.
+pub fn slots(replicas: &[ShownReplica]) -> Result<EncodedRows> {
+    let mut rows = Rows::of(relation(SLOTS).expect("it is in the list"));
+    for replica in replicas {
+        rows.add(&[
+            ("slot_name", (&replica.name).into()),
+            ("slot_type", "physical".into()),
+            ("temporary", false.into()),
+            ("active", replica.is_linked.into()),
+            ("active_pid", replica.is_linked.then_some(replica.node).into()),
+            ("restart_lsn", replica.position.into()),
+            ("two_phase", false.into()),
+        ])?;
+    }
+    Ok(rows.finish())
+}

@@ -1,0 +1,40 @@
+"""Who takes over, and what is said of the others."""
+
+from phantomdb.cluster.availability.candidates import choose
+from phantomdb.cluster.availability.roster import Seen
+from phantomdb.wire.messages import NodeReport
+
+
+def member(node: int, lag: int = 0, ms: int = 0, state: str = "running", **tags: str) -> Seen:
+    report = NodeReport(
+        "serving", "", 0, has_caught_up=True, lag_bytes=lag, lag_ms=ms, read_port=0, tags=tags
+    )
+    return Seen(node, f"n{node}", state, report)
+
+
+MEMBERS = [
+    member(1),
+    member(2, 9),
+    member(3, 5),
+    member(4, 11),
+    member(5, ms=6_000),
+    member(6, state="stalled"),
+    member(7, nofailover="true"),
+]
+
+
+def test_who_misses_least_is_chosen_and_each_other_has_a_reason() -> None:
+    choice = choose(MEMBERS, 1, wanted="", lag_bytes_max=10)
+    assert choice.chosen is MEMBERS[2]
+    assert choice.rejected == {
+        "n2": "it is no further",
+        "n4": "it misses 11 bytes",
+        "n5": "it has not caught up",
+        "n6": "it is stalled",
+        "n7": "it is tagged nofailover",
+    }
+
+
+def test_nobody_is_chosen_in_the_place_of_one_who_was_asked_for() -> None:
+    assert choose(MEMBERS, 1, wanted="n2", lag_bytes_max=10).chosen is MEMBERS[1]
+    assert choose(MEMBERS, 1, wanted="n4", lag_bytes_max=10).chosen is None
