@@ -87,7 +87,8 @@ class Switcher:
     async def carry_out(self, plan: Switchover, why: str) -> None:
         """Return once the candidate leads; cancelled, it may lead some groups or all.
 
-        Raises `UnknownOutcome` if that takes too long, and what `Journal.append` does.
+        Raises `NoSwitchover` if another is elected first, `UnknownOutcome` if it takes too long,
+        and what `Journal.append` does.
         """
         node, heir = self._node, plan.candidate
         await self._decisions.append(
@@ -102,6 +103,7 @@ class Switcher:
         )
         with trio.move_on_after(PATIENCE_SUPPORTS * node.stats()["support_ms"] / 1_000):
             while left := [group for group in node.status() if group.leader != heir.node]:
+                self._check_unrivalled(plan)
                 for group in left:
                     wish = HandOver(group.id, group.term, heir.node)
                     if group.leader == node.id:
@@ -113,6 +115,13 @@ class Switcher:
             return
         hint = "`phantomdb ha list` shows who leads."
         raise UnknownOutcome(f"{heir.name} has not taken over in time, and still may", hint=hint)
+
+    def _check_unrivalled(self, plan: Switchover) -> None:
+        """Give up once a later term has another primary: two who insist would never end."""
+        system = self._node.group(SYSTEM_GROUP)
+        if system.term != plan.term and system.leader not in (0, plan.candidate.node):
+            rival = self._roster.member(system.leader)
+            raise NoSwitchover(f"{rival.name} has become the leader meanwhile")
 
     def heard(self, wish: HandOver) -> None:
         """Take a request to leave a group."""
