@@ -79,6 +79,8 @@ class Journal:
         for before, value in pairwise(values):
             if (entry := json.loads(value))["previous"] != _digest(before):
                 raise Corrupted(f"what stands before entry {entry['id']} is not what was written")
+        if heads and last == newest and values[-1:] != [heads[0].value]:
+            raise Corrupted(f"entry {newest} is not what was written")
         return [json.loads(value) for value in values]
 
 

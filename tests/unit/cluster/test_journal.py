@@ -74,3 +74,14 @@ async def test_an_entry_that_was_changed_or_taken_out_is_named() -> None:
     del node.rows["[3]"]
     with pytest.raises(Corrupted, match="entry 4"):
         await made.read(9)
+
+
+async def test_so_is_the_newest_though_none_follows_it() -> None:
+    node = Rows()
+    made = await filled(node)
+    node.rows["[5]"] = Row(node.rows["[5]"].value.replace(b"who", b"how"), 1)
+    with pytest.raises(Corrupted, match="entry 5"):
+        await made.read(9)
+    del node.rows["[5]"]
+    with pytest.raises(Corrupted, match="entry 5"):
+        await made.read(1)
