@@ -24,7 +24,7 @@ from phantomdb.base.world import Clock
 #: Between two lines of progress where there is no terminal, in seconds.
 LINE_S = 5.0
 #: Columns of output that is not a terminal's: wide enough for the tables that we print.
-WIDTH = 100
+WIDTH = 200
 
 
 class TerminalOutput:
@@ -57,7 +57,9 @@ class TerminalOutput:
         for at, column in enumerate(columns):
             values = [row[at] for row in shown if row[at] not in (None, "")]
             is_number = bool(values) and all(map(_is_number, values))
-            table.add_column(escape(column), justify="right" if is_number else "left")
+            table.add_column(
+                escape(column), justify="right" if is_number else "left", overflow="fold"
+            )
         for row in shown:
             table.add_row(*(escape(cell(value)) for value in row))
         self._out.print(table)

@@ -51,6 +51,12 @@ def test_numbers_stand_to_the_right_beside_cells_that_are_left_empty(
     assert capsys.readouterr().out.splitlines()[2].startswith("    1   n1")
 
 
+def test_a_table_that_is_too_wide_cuts_no_value_off(capsys: pytest.CaptureFixture[str]):
+    TerminalOutput(ManualClock()).table(("sql", "admin"), [("7" * 150, "8" * 150)])
+    shown = capsys.readouterr().out
+    assert (shown.count("7"), shown.count("8")) == (150, 150)
+
+
 def test_markup_in_values_is_text(capsys: pytest.CaptureFixture[str]):
     output = TerminalOutput(ManualClock())
     output.say("[bold]loud[/bold] :smile:")
