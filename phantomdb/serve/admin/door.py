@@ -34,6 +34,7 @@ ROUTES: Routes = patroni.ROUTES | config.ROUTES | records.ROUTES
 PATIENCE_S = 30.0
 #: How often a request begins again whose rows somebody else has written meanwhile.
 _REPEATS = 3
+_WITHOUT_QUORUM = "Logins and audit rows need a majority of the nodes. SIGTERM stops one without."
 #: The first class that an error is of has its status; all others are 503.
 _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
     (UsageError, 400),
@@ -107,7 +108,8 @@ def _no_route(method: str, path: str) -> Response:
 
 def _refusal(error: PhantomError) -> Response:
     status = next((status for cls, status in _STATUSES if isinstance(error, cls)), 503)
-    told = {"error": error.message, "hint": error.hint, "sqlstate": error.sqlstate}
+    hint = error.hint or (_WITHOUT_QUORUM if isinstance(error, NoLeader) else "")
+    told = {"error": error.message, "hint": hint, "sqlstate": error.sqlstate}
     challenge = ("www-authenticate", 'Basic realm="PhantomDB", charset="UTF-8"')
     headers = (challenge,) if isinstance(error, NoLogin) else ()
     return replace(Response.of(told, status), headers=headers)
