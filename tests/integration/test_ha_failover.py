@@ -127,6 +127,7 @@ class TestReadWriteSplitting:
         _, replica, other = settled(nodes)
         with session(primary) as writer, session(replica) as reader:
             assert value(reader, "SELECT pg_is_in_recovery()") is True
+            assert value(reader, "SELECT pg_is_wal_replay_paused()") is False
             writer.execute("INSERT INTO notes VALUES (2)")
             token = value(writer, "SELECT phantom_session_token()")
             reader.execute("SET phantom.follower_reads = bounded")

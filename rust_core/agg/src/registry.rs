@@ -163,6 +163,8 @@ pub static AGGREGATES: &[Aggregate] = &[
     row(3538, "string_agg", &[T::TEXT, T::TEXT], (T::TEXT, F::Joined)),
     row(3545, "string_agg", &[T::BYTEA, T::BYTEA], (T::BYTEA, F::Joined)),
     row(4053, "array_agg", &[T::ANYARRAY], (T::ANYARRAY, F::Arrays)),
+    row(4189, "max", &[T::PG_LSN], (T::PG_LSN, F::Max)),
+    row(4190, "min", &[T::PG_LSN], (T::PG_LSN, F::Min)),
     row(6164, "bit_xor", &[T::INT2], (T::INT2, F::BitXor)),
     row(6165, "bit_xor", &[T::INT4], (T::INT4, F::BitXor)),
     row(6166, "bit_xor", &[T::INT8], (T::INT8, F::BitXor)),

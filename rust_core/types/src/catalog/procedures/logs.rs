@@ -10,7 +10,9 @@ use crate::functions::names::system;
 pub(super) const ROWS: &[Procedure] = &[
     volatile(2849, "pg_current_wal_lsn", &[], T::PG_LSN, system::SETTING),
     volatile(2852, "pg_current_wal_insert_lsn", &[], T::PG_LSN, system::SETTING),
+    volatile(3073, "pg_is_wal_replay_paused", &[], T::BOOL, system::REPLAY_IS_PAUSED),
     immutable(3165, "pg_wal_lsn_diff", &[T::PG_LSN, T::PG_LSN], T::NUMERIC, system::LSN_DISTANCE),
+    immutable(3166, "pg_size_pretty", &[T::NUMERIC], T::TEXT, system::NUMERIC_SIZE_PRETTY),
     immutable(3231, "pg_lsn_lt", &[T::PG_LSN, T::PG_LSN], T::BOOL, compare::LSN_LT),
     immutable(3232, "pg_lsn_le", &[T::PG_LSN, T::PG_LSN], T::BOOL, compare::LSN_LE),
     immutable(3233, "pg_lsn_eq", &[T::PG_LSN, T::PG_LSN], T::BOOL, compare::LSN_EQ),

@@ -222,20 +222,40 @@ const UNITS: [(&str, i128); 6] = [
 ];
 
 /// `pg_size_pretty(bigint)`: in the first unit in which it has four digits or a few more, rounded half up.
-pub(crate) const SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
-    let mut size = i128::from(Int8::of(&arguments[0]));
+pub(crate) const SIZE_PRETTY: Kernel =
+    Kernel::scalar(|arguments, _| Ok(pretty(Int8::of(&arguments[0]).into())));
+
+/// `pg_size_pretty(numeric)`, which is what a distance in a log is. Only bytes are shown with their fraction.
+pub(crate) const NUMERIC_SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
+    let Datum::Numeric(size) = &arguments[0] else { return Ok(Datum::Null) };
+    let Some((whole, 0)) = size.trunc(0)?.as_i128() else {
+        let message = "pg_size_pretty of what is no number of up to 38 digits is not supported";
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    };
+    if whole.abs() >= UNITS[0].1 {
+        return Ok(pretty(whole));
+    }
+    let mut text = String::new();
+    size.write(&mut text);
+    Ok(Datum::text(&(text + " bytes")))
+});
+
+fn pretty(mut size: i128) -> Datum {
     let mut is_halved = false;
     for (at, (unit, limit)) in UNITS.into_iter().enumerate() {
         if size.abs() < limit {
             let shown = if is_halved { i128::midpoint(size, size.signum()) } else { size };
-            return Ok(Datum::text(&format!("{shown} {unit}")));
+            return Datum::text(&format!("{shown} {unit}"));
         }
         // All but the first keep a bit more than is shown, to be rounded by.
         size /= if at == 0 { 1 << 9 } else { 1 << 10 };
         is_halved = true;
     }
     unreachable!("nothing is beyond the last unit")
-});
+}
+
+/// No replica can be told to hold entries back.
+pub(crate) const REPLAY_IS_PAUSED: Kernel = Kernel::scalar(|_, _| Ok(Datum::Bool(false)));
 
 /// Bytes between two places of a log.
 pub(crate) const LSN_DISTANCE: Kernel = Kernel::scalar(|arguments, _| {
