@@ -1,5 +1,6 @@
 //! Who is let in: listening sockets, their bounds, and the errors of `accept`.
 
+use std::collections::VecDeque;
 use std::io;
 
 use phantom_base::{Error, Nanos};
@@ -7,7 +8,7 @@ use phantom_node::session;
 
 use super::greeting::Greeting;
 use super::socket::Socket;
-use super::{Conn, Doors, Limits, Part, broken_door};
+use super::{Conn, Doors, Ending, Limits, Part, broken_door};
 use crate::net::{ConnId, Hitch, ListenerId, Net};
 use crate::traffic::Event;
 
@@ -56,6 +57,8 @@ pub struct Entrance {
     clients: Room,
     peers: Room,
     operators: Room,
+    /// Who is in the room of operators, from the first that came on.
+    oldest_operators: VecDeque<ConnId>,
 }
 
 impl Entrance {
@@ -66,7 +69,8 @@ impl Entrance {
             Room { slots, taken: 0 }
         };
         let (clients, peers) = (room(limits.clients_max), room(limits.peers_max));
-        Self { doors: Vec::new(), clients, peers, operators: room(limits.operators_max) }
+        let operators = room(limits.operators_max);
+        Self { doors: Vec::new(), clients, peers, operators, oldest_operators: VecDeque::new() }
     }
 
     fn room(&mut self, kind: Kind) -> &mut Room {
@@ -98,9 +102,12 @@ impl Entrance {
     }
 
     /// A connection has gone that came in here.
-    pub fn left(&mut self, listener: ListenerId) {
-        let door = self.doors.get(listener.0 as usize).expect("it came in here");
-        self.room(door.kind).taken -= 1;
+    pub fn left(&mut self, listener: ListenerId, id: ConnId) {
+        let kind = self.door(listener).kind;
+        self.room(kind).taken -= 1;
+        if kind == Kind::Operators {
+            self.oldest_operators.retain(|it| *it != id);
+        }
     }
 
     /// Whether somebody can be let in now.
@@ -184,6 +191,10 @@ impl Doors {
                         let filter = self.security.filter(kind);
                         let socket = Socket::new(id, Some(listener), from, filter);
                         self.admit(socket, kind, now);
+                        if kind == Kind::Operators {
+                            self.keep_a_slot(net, now);
+                            self.entrance.oldest_operators.push_back(id);
+                        }
                     }
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                         self.entrance.door(listener).is_wanted = false;
@@ -203,6 +214,21 @@ impl Doors {
             }
         }
         Ok(moved)
+    }
+
+    /// Sends the oldest operator away that waits for no answer, once their room is full. Anybody may come in there, and
+    /// who kept a balancer's checks outside would have it end all sessions of all nodes.
+    fn keep_a_slot(&mut self, net: &mut dyn Net, now: Nanos) {
+        if !self.entrance.is_full(Kind::Operators) {
+            return;
+        }
+        let is_owed_nothing = |id: &ConnId| {
+            let part = self.conns.get(*id).map(|conn| &conn.part);
+            matches!(part, Some(Part::Operator(operator)) if !operator.is_owed_an_answer())
+        };
+        if let Some(id) = self.entrance.oldest_operators.iter().copied().find(is_owed_nothing) {
+            self.close(net, id, &Ending::TookTooLong, now);
+        }
     }
 
     fn admit(&mut self, mut socket: Socket, kind: Kind, now: Nanos) {

@@ -547,7 +547,7 @@ impl Doors {
         self.to_write.remove(&id);
         self.holding.remove(&id);
         if let Some(door) = socket.door {
-            self.entrance.left(door);
+            self.entrance.left(door, id);
         }
         if let Part::Greeting(Greeting { dial, .. }) = &part
             && let Ending::BadTls(why) = why

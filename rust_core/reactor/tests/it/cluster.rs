@@ -288,7 +288,8 @@ impl Cluster {
         let workers = Arc::clone(&runtime);
         let mut core = NodeCore::open(fs, Path::new(DIR), &settings, workers, clock, draws)?;
         let incarnation = core.replication().incarnation();
-        let limits = Limits { clients_max: self.plan.slots, ..self.limits };
+        let limits =
+            Limits { clients_max: self.plan.slots, operators_max: self.plan.slots, ..self.limits };
         let mut doors = Doors::new(limits);
         doors.add_door(node.sockets.listen(PG), Kind::Clients);
         doors.add_door(node.sockets.listen(PEER), Kind::Peers);

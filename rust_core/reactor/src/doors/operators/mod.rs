@@ -2,7 +2,7 @@
 //!
 //! - Health checks are answered in the turn that reads them. All else is an event, and waits for its verb.
 //! - One request at a time: nothing is read while an answer is due or unsent, so who does not read asks no more.
-//! - Each state has a deadline: a slot is another's.
+//! - Each state has a deadline: a slot is another's. Where slots are short, the oldest goes at once.
 
 use std::io;
 use std::sync::Arc;
@@ -60,6 +60,11 @@ impl Operator {
     /// Whether more of it may be read now.
     pub fn wants_bytes(&self) -> bool {
         matches!(self.phase, Phase::Reading | Phase::Lingering)
+    }
+
+    /// Whether the control plane is at its request.
+    pub fn is_owed_an_answer(&self) -> bool {
+        self.phase == Phase::Asked
     }
 
     /// Reads the socket once.

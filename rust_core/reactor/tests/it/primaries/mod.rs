@@ -3,6 +3,7 @@
 use phantom_base::{GroupId, Map, NodeId, Term, Timestamp};
 use phantom_node::core::NodeCore;
 use phantom_node::health::{Phase, Profile};
+use phantom_reactor::net::ConnId;
 use phantom_reactor::traffic::{Event, Verb};
 use phantom_wire::http::Response;
 
@@ -37,7 +38,11 @@ impl Primaries {
 const CHECK: &[u8] = b"OPTIONS /primary HTTP/1.0\r\n\r\n";
 
 fn serving(seed: u64) -> Cluster {
-    let mut cluster = Cluster::serving(Plan { seed, ..Plan::of(3) });
+    serving_with(Plan { seed, ..Plan::of(3) })
+}
+
+fn serving_with(plan: Plan) -> Cluster {
+    let mut cluster = Cluster::serving(plan);
     for n in 0..3 {
         cluster.post(
             n,
@@ -64,6 +69,16 @@ fn statuses(cluster: &mut Cluster, mut client: Client) -> Vec<u16> {
     cluster.until_ended(&mut client);
     let heard = String::from_utf8(client.heard.clone()).unwrap();
     heard.split("HTTP/1.1 ").skip(1).map(|answer| answer[..3].parse().unwrap()).collect()
+}
+
+fn told_to_the_control_plane(cluster: &mut Cluster, n: usize, client: &mut Client) -> ConnId {
+    cluster.calm_until("the control plane is asked", |cluster| {
+        client.pump();
+        cluster.take_told(n).into_iter().find_map(|event| match event {
+            Event::Http { conn, .. } => Some(conn),
+            _ => None,
+        })
+    })
 }
 
 fn check(cluster: &mut Cluster, n: usize) -> u16 {
@@ -141,16 +156,31 @@ fn what_waits_for_the_control_plane_holds_up_its_own_connection_alone() {
     let n = primary(&mut cluster, None);
     let mut slow =
         asking(&cluster, n, &[b"GET /cluster HTTP/1.1\r\nHost: h\r\n\r\n", CHECK].concat());
-    let conn = cluster.calm_until("the control plane is asked", |cluster| {
-        slow.pump();
-        cluster.take_told(n).into_iter().find_map(|event| match event {
-            Event::Http { conn, .. } => Some(conn),
-            _ => None,
-        })
-    });
+    let conn = told_to_the_control_plane(&mut cluster, n, &mut slow);
     assert_eq!(check(&mut cluster, n), 200);
     for status in [202, 500] {
         cluster.post(n, Verb::Respond(conn, Response::json(status, String::new())));
     }
     assert_eq!(statuses(&mut cluster, slow), [202, 200], "in their order, and each once");
+}
+
+#[test]
+fn who_takes_every_slot_keeps_no_check_outside() {
+    let mut cluster = serving_with(Plan { slots: 8, ..Plan::of(3) });
+    let n = primary(&mut cluster, None);
+    let mut owed = asking(&cluster, n, b"GET /cluster HTTP/1.0\r\n\r\n");
+    let conn = told_to_the_control_plane(&mut cluster, n, &mut owed);
+    let mut idlers = Vec::new();
+    for _ in 0..20 {
+        let mut idler = asking(&cluster, n, b"OPTIONS /liveness HTTP/1.1\r\nHost: h\r\n\r\n");
+        let asked_at = cluster.now();
+        cluster.calm_until("it is answered", |_| {
+            idler.pump();
+            (!idler.heard.is_empty()).then_some(())
+        });
+        assert!(cluster.now() < asked_at + 1_000 * MS, "a balancer has given up by then");
+        idlers.push(idler);
+    }
+    cluster.post(n, Verb::Respond(conn, Response::json(202, String::new())));
+    assert_eq!(statuses(&mut cluster, owed), [202]);
 }
