@@ -133,6 +133,9 @@ class Reactor:
     def stats(self) -> bytes:
         """Return CBOR: counters and sizes of engine, log, sessions, by name."""
 
+    def distributions(self) -> bytes:
+        """Return CBOR: [durations of statements, of syncs of the log, errors by SQLSTATE]."""
+
     def counters(self) -> dict[str, int]:
         """Return the reactor's own counters, by name."""
 

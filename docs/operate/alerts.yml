@@ -65,3 +65,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has seen five terms in a quarter of an hour"
           runbook: runbooks.md#a-disk-is-slow
+      - alert: PhantomDBDiskSlow
+        expr: histogram_quantile(0.9, rate(phantomdb_log_sync_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} takes {{ $value }} s and more for each tenth sync"
+          runbook: runbooks.md#a-disk-is-slow
+      - alert: PhantomDBClockWrong
+        expr: abs(phantomdb_clock_offset_seconds) > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The wall clock of {{ $labels.instance }} is {{ $value }} s from the cluster's time"
+          runbook: runbooks.md#a-clock-is-wrong
+      - alert: PhantomDBDamage
+        expr: phantomdb_errors_total{sqlstate="XX001"} > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A statement at {{ $labels.instance }} has met damaged bytes"
+          runbook: runbooks.md#bytes-are-damaged

@@ -18,6 +18,7 @@ from phantomdb.base.errors import NotFormed, PhantomError, Refused, Remark
 from phantomdb.base.settings import Network
 from phantomdb.base.world import World
 from phantomdb.core.answers import answers
+from phantomdb.core.distributions import Distributions
 from phantomdb.core.reactor import Reactor
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.core.security import KnownRole
@@ -145,6 +146,10 @@ class Node:
     def stats(self) -> dict[str, int]:
         """Return counters and sizes by name."""
         return dict(cbor2.loads(self._core.stats())) | self._core.counters()
+
+    def distributions(self) -> Distributions:
+        """Return how long things took, and which errors there were."""
+        return Distributions.decode(self._core.distributions())
 
     def led(self) -> list[int]:
         """Return the groups that this node leads."""

@@ -96,7 +96,6 @@ class NodeHealth:
         self._roster = roster
         self._configured = configured
         self._network = network
-        self._metrics = exposition(node.stats, node.status, self.cluster)
         self._scope = f"{node.cluster:016x}"
         self._started: datetime | None = None
 
@@ -137,7 +136,8 @@ class NodeHealth:
 
     def metrics(self) -> tuple[bytes, str]:
         """Text for Prometheus."""
-        return self._metrics()
+        node = self._node
+        return exposition(node.stats(), node.distributions(), node.status(), self.cluster())
 
     def cluster(self) -> ClusterHealth:
         """Members with Patroni's names for things, and groups with their replicas."""

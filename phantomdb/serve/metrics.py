@@ -1,13 +1,19 @@
 """Counters and sizes of the core as Prometheus text: the one file that sees prometheus-client."""
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
-from prometheus_client import CollectorRegistry
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import (
+    CounterMetricFamily,
+    GaugeMetricFamily,
+    HistogramMetricFamily,
+    Metric,
+)
 from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 
 from phantomdb.core import GroupStatus
+from phantomdb.core.distributions import Distributions
 from phantomdb.core.profile import SERVER_VERSION
 from phantomdb.serve.health import ClusterHealth
 
@@ -54,51 +60,84 @@ _COUNTERS = {
     "slow_turns": "Turns that took 50 ms or more.",
     "elections_alone": "Elections held without the control plane, which did not come.",
 }
+#: By the name of each: what it is, and the core's count in milliseconds.
+_SECONDS = {
+    "uptime_seconds": ("Seconds since the core was opened.", "uptime_ms"),
+    "clock_bound_seconds": ("How far clocks of other nodes may be ahead.", "clock_bound_ms"),
+}
+#: By the name of each: what it is, its label, and how the names of the core's counts begin.
+_LABELLED = {
+    "connections_ended": ("Connections that have ended, by reason.", "why", "ended_"),
+    "elections": ("Elections that this node began to campaign in.", "cause", "elections_by_"),
+    "transactions": ("Transactions of sessions that have ended.", "outcome", "transactions_by_"),
+}
+#: Errors that are shown before the first: an alert on growth misses a series that begins with 1.
+_EXPECTED = ("25006", "28P01", "40001", "40003", "40P01", "53100", "53200", "57P03", "XX001")
 
 
-#: How the reactor's counts of connections that have ended begin; the rest is the reason.
-_ENDED = "ended_"
-#: The same of the core's counts of elections; the rest is the cause.
-_ELECTIONS = "elections_by_"
+@dataclass(frozen=True, slots=True)
+class _Collected:
+    metrics: Sequence[Metric]
+
+    def collect(self) -> Sequence[Metric]:
+        return self.metrics
 
 
-class _Collector:
-    def __init__(
-        self,
-        stats: Callable[[], dict[str, int]],
-        groups: Callable[[], Sequence[GroupStatus]],
-        cluster: Callable[[], ClusterHealth],
-    ) -> None:
-        self._cluster = cluster
-        self._stats = stats
-        self._groups = groups
+def exposition(
+    stats: Mapping[str, int],
+    distributions: Distributions,
+    groups: Sequence[GroupStatus],
+    cluster: ClusterHealth,
+) -> tuple[bytes, str]:
+    """Return the text of `/metrics` and its content type."""
+    metrics = [
+        *_of_stats(stats),
+        *_of_distributions(distributions),
+        *_of_groups(groups),
+        *_of_cluster(cluster),
+    ]
+    return generate_latest(_Collected(metrics)), CONTENT_TYPE_LATEST
 
-    def collect(self) -> Iterator[Metric]:
-        stats = self._stats()
-        for name, help_ in _GAUGES.items():
-            yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
-        for name, help_ in _COUNTERS.items():
-            yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
-        help_ = "Seconds that turns of the reactor took."
-        yield CounterMetricFamily("phantomdb_turn_seconds", help_, value=stats["turn_us"] / 1e6)
-        help_ = "Connections that have ended, by reason."
-        yield _by("connections_ended", help_, "why", _ENDED, stats)
-        help_ = "Elections that this node began to campaign in, by cause."
-        yield _by("elections", help_, "cause", _ELECTIONS, stats)
-        yield self._of_groups("term", "Term of the group.", lambda group: group.term)
-        help_ = "Commit index of the group's replica here."
-        yield self._of_groups("commit", help_, lambda group: group.commit)
-        help_ = "Applied index of the group's replica here."
-        yield self._of_groups("applied", help_, lambda group: group.applied)
-        yield from _of_cluster(self._cluster())
 
-    def _of_groups(
-        self, name: str, help_: str, value: Callable[[GroupStatus], int]
-    ) -> GaugeMetricFamily:
+def _of_stats(stats: Mapping[str, int]) -> Iterator[Metric]:
+    for name, help_ in _GAUGES.items():
+        yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
+    for name, help_ in _COUNTERS.items():
+        yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
+    for name, (help_, key) in _SECONDS.items():
+        yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats[key] / 1_000)
+    help_ = "Seconds that turns of the reactor took."
+    yield CounterMetricFamily("phantomdb_turn_seconds", help_, value=stats["turn_us"] / 1e6)
+    help_ = "How far the wall clock is ahead of the time that the cluster goes by."
+    ahead_s = (stats["wall_clock_ms"] - stats["clock_ms"]) / 1_000
+    yield GaugeMetricFamily("phantomdb_clock_offset_seconds", help_, value=ahead_s)
+    for name, (help_, label, prefix) in _LABELLED.items():
+        keys = (key for key in stats if key.startswith(prefix))
+        yield _by(name, help_, label, {key.removeprefix(prefix): stats[key] for key in keys})
+
+
+def _of_distributions(distributions: Distributions) -> Iterator[Metric]:
+    for name, help_, histogram in (
+        ("statement_seconds", "How long statements took.", distributions.statements),
+        ("log_sync_seconds", "How long the log took to be durable.", distributions.syncs),
+    ):
+        buckets = [(str(le).replace("inf", "+Inf"), n) for le, n in histogram.within.items()]
+        yield HistogramMetricFamily(f"phantomdb_{name}", help_, buckets, histogram.sum_s)
+    errors = dict.fromkeys(_EXPECTED, 0) | dict(distributions.errors)
+    yield _by("errors", "Errors that clients were told.", "sqlstate", errors)
+
+
+def _of_groups(groups: Sequence[GroupStatus]) -> Iterator[Metric]:
+    for name, help_, values in (
+        ("term", "Term of the group.", [it.term for it in groups]),
+        ("commit", "Commit index of the group's replica here.", [it.commit for it in groups]),
+        ("applied", "Applied index of the group's replica here.", [it.applied for it in groups]),
+        ("leader", "1 if the group is led here.", [it.role == "leader" for it in groups]),
+    ):
         family = GaugeMetricFamily(f"phantomdb_group_{name}", help_, labels=["group"])
-        for group in self._groups():
-            family.add_metric([str(group.id)], value(group))
-        return family
+        for group, value in zip(groups, values, strict=True):
+            family.add_metric([str(group.id)], value)
+        yield family
 
 
 def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
@@ -143,27 +182,8 @@ def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
         yield family
 
 
-def _by(
-    name: str, help_: str, label: str, prefix: str, stats: dict[str, int]
-) -> CounterMetricFamily:
-    """Return the counts whose names begin so, with the rest as their label."""
+def _by(name: str, help_: str, label: str, counts: Mapping[str, int]) -> CounterMetricFamily:
     family = CounterMetricFamily(f"phantomdb_{name}", help_, labels=[label])
-    for key, count in stats.items():
-        if key.startswith(prefix):
-            family.add_metric([key.removeprefix(prefix)], count)
+    for key, count in counts.items():
+        family.add_metric([key], count)
     return family
-
-
-def exposition(
-    stats: Callable[[], dict[str, int]],
-    groups: Callable[[], Sequence[GroupStatus]],
-    cluster: Callable[[], ClusterHealth],
-) -> Callable[[], tuple[bytes, str]]:
-    """Return what makes the text of `/metrics` and its content type."""
-    registry = CollectorRegistry(auto_describe=False)
-    registry.register(_Collector(stats, groups, cluster))
-
-    def make() -> tuple[bytes, str]:
-        return generate_latest(registry), CONTENT_TYPE_LATEST
-
-    return make

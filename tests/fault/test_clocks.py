@@ -14,7 +14,8 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, running_cluster, session, wait_ready
+from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, running_cluster, session, wait_ready, wait_until
+from kit.gauges import metric
 from kit.shims.troubled import Trouble
 from kit.steady import settled
 
@@ -76,6 +77,11 @@ def terms(node: NodeProcess) -> list[int]:
     return [seen.group(group).term for group in (SYSTEM_GROUP, ROWS_GROUP)]
 
 
+def is_off_by(node: NodeProcess, seconds: float) -> bool:
+    """Whether a node shows that its wall clock is about so far ahead."""
+    return abs(metric(node, "phantomdb_clock_offset_seconds") - seconds) < HOUR_S
+
+
 def make_table(cluster: Cluster) -> None:
     with session(cluster.nodes[0]) as db:
         settled(lambda: db.execute("CREATE TABLE rows (k int4 PRIMARY KEY)"))
@@ -123,6 +129,7 @@ def test_a_restart_under_a_wrong_clock_and_after_it_serves_within_seconds(
                 node.start()
                 node.wait_ready()
             wait_ready(node, seconds=OUT_MAX_S)
+            wait_until(node, "it tells how wrong its clock is", partial(is_off_by, node, seconds))
             with session(node) as db:
                 insert = "INSERT INTO rows VALUES ($1) ON CONFLICT DO NOTHING"
                 settled(partial(db.execute, insert, (row,)))

@@ -1,8 +1,10 @@
-"""What a node counts of its connections, its turns and its reads."""
+"""What a node counts of its connections, its turns, its reads and its transactions."""
 
 import socket
 import struct
+from pathlib import Path
 
+from kit.cluster import running_cluster, wait_until
 from kit.frontend import TERMINATE, Frontend
 from kit.gauges import metric
 
@@ -45,3 +47,26 @@ def test_reads_by_a_lease_and_turns_are_counted(node: NodeProcess) -> None:
             node.watch(0.01)
         assert metric(node, names[1]) > before[1]
         frontend.query("DROP TABLE counted")
+
+
+def test_transactions_errors_and_durations_are_counted(tmp_path: Path) -> None:
+    def counts() -> list[int]:
+        names = [f'transactions_total{{outcome="{it}"}}' for it in ("commit", "rollback")]
+        names += [f'errors_total{{sqlstate="{it}"}}' for it in ("25006", "40P01")]
+        return [metric(node, f"phantomdb_{name}") for name in names]
+
+    def longer_than_a_quarter_second() -> int:
+        within = metric(node, 'phantomdb_statement_seconds_bucket{le="0.256"}')
+        return metric(node, "phantomdb_statement_seconds_count") - within
+
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        [node] = cluster.nodes
+        with Frontend.connect(node.pg.port) as frontend:
+            for text in ("SELECT pg_sleep(0.3)", "BEGIN READ ONLY", "CREATE TABLE never ()", "END"):
+                frontend.query(text)
+            frontend.query("BEGIN; SELECT 1; SELECT 2; COMMIT")
+            frontend.query("BEGIN")  # It is left open.
+        wait_until(node, "all is counted", lambda: counts() == [2, 2, 1, 0])
+        assert longer_than_a_quarter_second() >= 1
+        assert metric(node, "phantomdb_log_sync_seconds_count") > 0
+        assert metric(node, 'phantomdb_group_leader{group="1"}') == 1

@@ -2,6 +2,7 @@
 
 import ast
 import inspect
+import math
 import re
 import subprocess
 import sys
@@ -19,6 +20,7 @@ from phantomdb.base.errors import Refused
 from phantomdb.base.settings import Limits, Network
 from phantomdb.base.world import Address
 from phantomdb.cli import main
+from phantomdb.core.distributions import Distributions, Histogram
 from phantomdb.node.exits import EXIT_CODES, exit_code
 from phantomdb.node.health import Starting
 from phantomdb.serve import metrics
@@ -117,8 +119,10 @@ def test_each_exit_code_of_start_is_in_the_operators_page() -> None:
 def test_each_metric_is_in_the_operators_page() -> None:
     group = a_group(1, leader=1)
     health = Starting("n1", Address("h", 1), Address("h", 2), Network.LAN, missing=dict)
-    shown, _ = metrics.exposition(lambda: defaultdict(int), lambda: [group], health.cluster)()
-    names = re.findall(r"^(\w+)(?:\{.*\})? ", shown.decode(), re.MULTILINE)
+    none = Histogram({math.inf: 0}, 0)
+    counted = Distributions(none, none, {})
+    shown, _ = metrics.exposition(defaultdict(int), counted, [group], health.cluster())
+    names = re.findall(r"^# TYPE (\w+) ", shown.decode(), re.MULTILINE)
     assert len(names) >= len(metrics._GAUGES | metrics._COUNTERS) + 3
     assert not [name for name in names if not in_operate(f"| `{name}` |")]
 
@@ -135,6 +139,6 @@ def test_alert_rules_are_right_and_name_metrics_and_runbooks_that_exist() -> Non
         [Path(sys.executable).with_name("promtool"), "check", "rules", rules], check=True
     )
     for name in re.findall(r"(?:phantomdb|patroni)_\w+", rules.read_text()):
-        assert in_operate(f"| `{name}` |")
+        assert in_operate(f"| `{name.removesuffix('_bucket')}` |")
     for anchor in re.findall(r"runbooks.md#(.+)", rules.read_text()):
         assert in_operate(f"\n## {anchor.replace('-', ' ').capitalize()}\n")

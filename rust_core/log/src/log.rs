@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::sync::{Condvar, Mutex, MutexGuard};
-use phantom_base::{Lsn, Nanos};
+use phantom_base::{Histogram, Lsn, Nanos};
 use phantom_vfs::{Vfs, VfsFile, write_all_at};
 
 use crate::frame::{Found, Framing, PAGE};
@@ -297,6 +297,11 @@ impl Log {
     /// How long it takes to be durable, lately and now.
     pub fn pace(&self, now: Nanos) -> Paced {
         self.state.lock().queue.pace.told(now)
+    }
+
+    /// How long it has taken each time since it was opened.
+    pub fn syncs(&self) -> Histogram {
+        self.state.lock().queue.pace.all
     }
 
     /// For how long a worker should begin nothing, so that more goes with the next sync.

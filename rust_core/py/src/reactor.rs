@@ -167,6 +167,10 @@ impl Reactor {
         Ok(PyBytes::new(py, &self.view()?.stats))
     }
 
+    fn distributions<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
+        Ok(PyBytes::new(py, &self.view()?.distributions))
+    }
+
     fn counters<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
         let view = self.view()?;
         let counters = PyDict::new(py);

@@ -33,6 +33,8 @@ pub struct View {
     pub status: Vec<u8>,
     /// Counters and sizes of the core, as CBOR.
     pub stats: Vec<u8>,
+    /// Its durations and errors, as CBOR.
+    pub distributions: Vec<u8>,
     /// Of the reactor.
     pub counters: Counters,
     /// The hybrid clock.
@@ -42,7 +44,13 @@ pub struct View {
 impl View {
     /// The node as it is now.
     pub fn of(core: &mut NodeCore, counters: Counters) -> Self {
-        Self { status: core.status(), stats: core.stats(), counters, hlc: core.replication().hlc() }
+        Self {
+            status: core.status(),
+            stats: core.stats(),
+            distributions: core.distributions(),
+            counters,
+            hlc: core.replication().hlc(),
+        }
     }
 }
 

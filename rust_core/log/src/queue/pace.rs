@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use phantom_base::Nanos;
+use phantom_base::{Histogram, Nanos};
 
 /// So many turns are remembered: a median that one slow sync does not move, and five do.
 const TURNS: usize = 9;
@@ -38,6 +38,8 @@ pub(crate) struct Pace {
     turns: VecDeque<Nanos>,
     since: Option<Nanos>,
     ended_at: Nanos,
+    /// All turns so far.
+    pub all: Histogram,
 }
 
 impl Pace {
@@ -50,7 +52,9 @@ impl Pace {
     pub fn synced(&mut self, now: Nanos) {
         self.ended_at = now;
         if let Some(since) = self.since.take() {
-            self.turns.push_back(now.saturating_sub(since));
+            let took_ns = now.saturating_sub(since);
+            self.all.add(took_ns);
+            self.turns.push_back(took_ns);
             if self.turns.len() > TURNS {
                 self.turns.pop_front();
             }

@@ -14,6 +14,7 @@
 //! collection of old versions
 //! records    of what large transactions write before they commit
 //! replicas   that are read whoever leads
+//! counts     of what it has done
 //! standing   what the node is just now
 //! ```
 
@@ -22,6 +23,7 @@ mod below;
 mod cancels;
 mod carry;
 mod collection;
+mod counts;
 mod leaders;
 mod records;
 mod replicas;
@@ -107,6 +109,7 @@ pub struct NodeCore {
     pending: Effects,
     /// Until when sessions are not told again whether this is the primary.
     role_until: Nanos,
+    opened_at: Nanos,
 }
 
 impl NodeCore {
@@ -123,7 +126,7 @@ impl NodeCore {
         mut random: Box<dyn Random>,
     ) -> Result<Self, Error> {
         let watched = WatchedFs::new(fs, Arc::clone(&clock));
-        let disk = watched.pending();
+        let (disk, opened_at) = (watched.pending(), clock.monotonic_ns());
         let catalog = Catalog::default();
         let horizon = Arc::<Horizon>::default();
         let commits = Arc::<Commits>::default();
@@ -188,6 +191,7 @@ impl NodeCore {
             disk,
             pending: Effects::default(),
             role_until: 0,
+            opened_at,
         })
     }
 

@@ -5,7 +5,6 @@
 //! puts something in calls `poll` soon after.
 
 use phantom_base::{Error, GroupId, Nanos, NodeId};
-use phantom_raft::ElectionCause;
 use phantom_wire::pg::Admission;
 
 use super::NodeCore;
@@ -100,56 +99,6 @@ impl NodeCore {
         let status: Vec<_> =
             groups.into_iter().filter_map(|gid| self.replication.status(gid)).collect();
         control::encode_status(&status)
-    }
-
-    /// Counters and sizes as CBOR.
-    pub fn stats(&self) -> Vec<u8> {
-        let engine = self.replication.engine().stats();
-        let (requests, repeats) = self.leaders.counts();
-        let (sessions, statements, slow) = self.sessions.counts();
-        let disk = self.replication.disk();
-        let elections = self.replication.elections();
-        control::encode_numbers(&[
-            ("table_bytes", engine.table_bytes),
-            ("memtable_bytes", engine.memtable_bytes),
-            ("frozen_memtables", engine.frozen as u64),
-            ("cache_bytes", engine.cache_bytes),
-            ("cache_hits", engine.cache_hits),
-            ("cache_misses", engine.cache_misses),
-            ("flushes", engine.flushes),
-            ("compactions", engine.compactions),
-            ("table_bytes_written", engine.table_bytes_written),
-            ("log_bytes", engine.log_bytes),
-            ("replayed_bytes", engine.replayed_bytes + self.replication.replayed_bytes()),
-            ("cut_bytes", engine.cut_bytes),
-            ("stalls", engine.stalls),
-            ("disk_free_bytes", disk.free),
-            ("disk_total_bytes", disk.total),
-            ("disk_reserve_bytes", disk.reserve),
-            ("disk_short", u64::from(disk.is_short())),
-            ("disk_pending_ms", self.disk.oldest() / 1_000_000),
-            ("sql_memory_bytes", self.memory.held() as u64),
-            ("sql_memory_limit_bytes", self.memory.limit() as u64),
-            ("sql_memory_refused", self.memory.refused()),
-            ("elections_by_silence", elections.by(ElectionCause::Silence)),
-            ("elections_by_support_withdrawn", elections.by(ElectionCause::SupportWithdrawn)),
-            ("elections_by_handover", elections.by(ElectionCause::Handover)),
-            ("elections_by_farewell", elections.by(ElectionCause::Farewell)),
-            ("elections_by_alone", elections.by(ElectionCause::Alone)),
-            ("support_withdrawn", self.replication.withdrawals()),
-            ("heartbeat_ms", self.replication.network().heartbeat_ns() / 1_000_000),
-            ("support_ms", self.replication.network().support_ns() / 1_000_000),
-            ("barriers_by_lease", self.replication.barriers().by_lease),
-            ("barriers_by_round", self.replication.barriers().by_round),
-            ("requests", requests as u64),
-            ("open_intents", self.leaders.horizon().pending(GroupId::ROWS).len() as u64),
-            ("statement_repeats", repeats),
-            ("sessions", sessions as u64),
-            ("statements", statements),
-            ("slow_statements", slow),
-            ("flows", self.gateway.len() as u64),
-            ("catalog_version", self.catalog.snapshot().version()),
-        ])
     }
 
     /// How long the oldest call to the disk has not come back; 0 if all have.

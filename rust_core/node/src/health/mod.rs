@@ -6,15 +6,18 @@
 //!
 //! ```text
 //! checks   paths of HTTP, as Patroni has them
+//! tally    what its sessions have come to
 //! ```
 
 mod checks;
+mod tally;
 
 use minicbor::Decoder;
 use phantom_base::{Error, Nanos, Term, Timestamp, sqlstate};
 use phantom_sql::system::ShownReplica;
 
 pub use checks::{Checked, Health};
+pub use tally::Tally;
 
 /// Microseconds between the epochs of Unix and of PostgreSQL (2000-01-01).
 pub(crate) const EPOCH_US: i64 = 946_684_800_000_000;

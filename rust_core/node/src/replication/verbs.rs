@@ -125,6 +125,11 @@ impl Replication {
         self.stamps.last()
     }
 
+    /// How far clocks of others may be ahead of it, in milliseconds.
+    pub fn uncertainty_ms(&self) -> u64 {
+        self.stamps.uncertainty_ms(self.clock.monotonic_ns())
+    }
+
     /// Whom this node follows in a group, itself included; `NONE` while nobody is known to lead.
     pub fn leader(&self, gid: GroupId) -> NodeId {
         self.machine.leader(gid)

@@ -118,7 +118,9 @@ impl Sessions {
                 self.deadlines.remove(&(end, id));
             }
         }
-        if let Some(session) = self.live.remove(&id) {
+        if let Some(mut session) = self.live.remove(&id) {
+            session.pg.give_up();
+            self.tally.follow(&mut session.pg, &mut session.counted);
             if let Some(database) = self.snapshot().database_named(session.pg.database())
                 && !session.pg.role().is_empty()
             {

@@ -44,7 +44,7 @@ use phantom_wire::pg::{Identity, Outcome, Progress, Request};
 
 use crate::catalog::Catalog;
 use crate::gateway::{self, Gateway, Leaders, Owner};
-use crate::health::Profile;
+use crate::health::{Profile, Tally};
 use crate::runtime::{Mailbox, Runtime};
 use asked::routes::Routes;
 use plans::PlanCache;
@@ -151,6 +151,7 @@ pub struct Sessions {
     profile: Arc<Profile>,
     /// What sessions have done that have ended, by their databases.
     usage: Map<u32, Usage>,
+    tally: Tally,
 }
 
 impl Sessions {
@@ -193,6 +194,7 @@ impl Sessions {
             is_standby: false,
             profile: Arc::default(),
             usage: Map::new(),
+            tally: Tally::default(),
         }
     }
 
@@ -231,6 +233,11 @@ impl Sessions {
         (self.live.len() - self.own.len(), self.statements, self.slow.count())
     }
 
+    /// What they have come to.
+    pub fn tally(&self) -> &Tally {
+        &self.tally
+    }
+
     /// One turn: what flows, the parse pool and timers have; then every session that can go on.
     /// Returns whether anything moved.
     pub fn turn(&mut self, below: &mut Below<'_>) -> bool {
@@ -266,6 +273,7 @@ impl Sessions {
             session.pg.catalog_is(catalog_version);
             session.pg.stands_by(self.is_standby);
             let progress = session.pg.step(below.wall_us);
+            self.tally.follow(&mut session.pg, &mut session.counted);
             let is_answered =
                 session.timing.stepped(below.now, progress, session.running.is_some());
             if is_answered {

@@ -238,6 +238,7 @@ impl Sessions {
     pub(super) fn finish_timing(&mut self, below: &Below<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let Some((took_ns, timing)) = session.timing.finish(below.now) else { return };
+        self.tally.statements.add(took_ns);
         if self.slow.is_told(below.now, took_ns) {
             let event = encode(took_ns, &timing, &session.pg, &session.from);
             self.slow.events.push(event);

@@ -6,6 +6,7 @@ use phantom_base::sync::{Arc, AtomicBool};
 use phantom_base::{Error, Nanos, Severity, Timestamp};
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
+use phantom_sql::system::Usage;
 use phantom_types::{Datum, QueryMemory, Share};
 use phantom_wire::pg::{Identity, Outcome, PgSession};
 
@@ -25,6 +26,8 @@ use crate::leader::work::{Call, Staleness, Work};
 pub struct Session {
     pub pg: PgSession,
     pub door: Door,
+    /// What of its transactions the node has counted.
+    pub counted: Usage,
     /// The statement that runs.
     pub running: Option<Running>,
     /// The transaction that it is in, once that has done anything that ends with it.
@@ -156,6 +159,7 @@ impl Session {
         Self {
             pg,
             door,
+            counted: Usage::default(),
             running: None,
             transaction: None,
             last_seen: Timestamp::MIN,

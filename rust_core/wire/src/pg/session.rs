@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Severity};
+use phantom_base::{Error, Map, Severity, SqlState};
 use phantom_sql::settings::Settings;
 use phantom_sql::system::Usage;
 
@@ -85,6 +85,8 @@ pub struct PgSession {
     pub(super) standby: Standby,
     /// Its transactions so far.
     pub(super) usage: Usage,
+    /// Codes of the errors that it has written, until they are taken.
+    pub(super) errors: Vec<SqlState>,
 }
 
 impl PgSession {
@@ -124,6 +126,7 @@ impl PgSession {
             transaction: Transaction::default(),
             standby: Standby::default(),
             usage: Usage::default(),
+            errors: Vec::new(),
         }
     }
 
@@ -483,7 +486,7 @@ impl PgSession {
             return;
         }
         let fatal = error.clone().with_severity(Severity::Fatal);
-        codec::write_error(&mut self.out, &fatal);
+        self.write_error(&fatal);
         let runs = matches!(
             self.activity,
             Activity::Running { .. }
@@ -501,15 +504,6 @@ impl PgSession {
         self.activity = Activity::None;
         self.phase = Phase::Closing;
         self.sendable = self.out.len();
-    }
-
-    /// Writes an error of the current message; in the extended protocol what follows is skipped.
-    /// It leaves at once: there are clients that send Sync only when they have seen it.
-    pub(super) fn fail_extended(&mut self, error: &Error) {
-        self.fail_transaction();
-        codec::write_error(&mut self.out, error);
-        self.sendable = self.out.len();
-        self.skipping = true;
     }
 }
 

@@ -186,7 +186,7 @@ impl PgSession {
             error = error.with_position(position);
         }
         self.fail_transaction();
-        codec::write_error(&mut self.out, &error);
+        self.write_error(&error);
         self.ready();
     }
 }

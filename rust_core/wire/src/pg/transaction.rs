@@ -118,6 +118,11 @@ impl PgSession {
         }
     }
 
+    /// Its connection is gone: a transaction that is under way counts as taken back.
+    pub fn give_up(&mut self) {
+        self.usage.rollbacks += i64::from(self.transaction_time.take().is_some());
+    }
+
     /// What it has done so far.
     pub fn usage(&self) -> Usage {
         Usage { sessions: 1, open: 1, ..self.usage }
@@ -282,6 +287,25 @@ impl PgSession {
                 self.ready();
             }
         }
+    }
+
+    /// Writes an error of the current message; in the extended protocol what follows is skipped.
+    /// It leaves at once: there are clients that send Sync only when they have seen it.
+    pub(super) fn fail_extended(&mut self, error: &Error) {
+        self.fail_transaction();
+        self.write_error(error);
+        self.sendable = self.out.len();
+        self.skipping = true;
+    }
+
+    pub(super) fn write_error(&mut self, error: &Error) {
+        self.errors.push(error.sqlstate);
+        codec::write_error(&mut self.out, error);
+    }
+
+    /// The code of an error that the client was told; each is given once.
+    pub fn take_error(&mut self) -> Option<SqlState> {
+        self.errors.pop()
     }
 
     /// # Errors

@@ -1,0 +1,59 @@
+//! How long things took, counted in buckets that are the same for all, so that nodes' counts add up.
+
+use crate::Nanos;
+
+/// The bound of the first bucket: a statement by key. Each later one has twice the one before.
+const FIRST_NS: Nanos = 62_500;
+/// Buckets that have a bound; the last is 16.384 s, more than a statement waits for a leader.
+const BOUNDED: usize = 19;
+
+/// Durations since a start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Histogram {
+    /// The last has what is beyond all bounds.
+    counts: [u64; BOUNDED + 1],
+    sum_ns: Nanos,
+}
+
+impl Histogram {
+    /// Counts one.
+    pub fn add(&mut self, took_ns: Nanos) {
+        let doublings = u64::BITS - (took_ns.saturating_sub(1) / FIRST_NS).leading_zeros();
+        self.counts[BOUNDED.min(doublings as usize)] += 1;
+        self.sum_ns = self.sum_ns.saturating_add(took_ns);
+    }
+
+    /// Each bound, from the least on, and how many took at most so long; the last is `None`, with all.
+    pub fn buckets(&self) -> impl Iterator<Item = (Option<Nanos>, u64)> {
+        self.counts.iter().enumerate().scan(0, |within, (at, count)| {
+            *within += count;
+            Some(((at < BOUNDED).then_some(FIRST_NS << at), *within))
+        })
+    }
+
+    /// What all took together.
+    pub fn sum_ns(&self) -> Nanos {
+        self.sum_ns
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bucket_has_all_that_took_at_most_its_bound() {
+        let bounds = Histogram::default().buckets().filter_map(|(it, _)| it).collect::<Vec<_>>();
+        let near = bounds.iter().flat_map(|bound| [bound - 1, *bound, bound + 1]);
+        let all: Vec<Nanos> = near.chain([0, Nanos::MAX]).collect();
+        let mut histogram = Histogram::default();
+        for took_ns in &all {
+            histogram.add(*took_ns);
+        }
+        for (bound, count) in histogram.buckets() {
+            let within = all.iter().filter(|it| **it <= bound.unwrap_or(Nanos::MAX));
+            assert_eq!(count, within.count() as u64, "{bound:?}");
+        }
+        assert_eq!(histogram.sum_ns(), Nanos::MAX);
+    }
+}

@@ -1,0 +1,78 @@
+//! What a node has counted and measured, for `/metrics` and the control plane.
+
+use phantom_base::{GroupId, Histogram, Map, Nanos};
+use phantom_raft::ElectionCause;
+
+use super::NodeCore;
+use crate::control;
+
+const MS: Nanos = 1_000_000;
+
+impl NodeCore {
+    /// Counters and sizes as CBOR.
+    pub fn stats(&self) -> Vec<u8> {
+        let engine = self.replication.engine().stats();
+        let (requests, repeats) = self.leaders.counts();
+        let (sessions, statements, slow) = self.sessions.counts();
+        let disk = self.replication.disk();
+        let elections = self.replication.elections();
+        let tally = self.sessions.tally();
+        control::encode_numbers(&[
+            ("table_bytes", engine.table_bytes),
+            ("memtable_bytes", engine.memtable_bytes),
+            ("frozen_memtables", engine.frozen as u64),
+            ("cache_bytes", engine.cache_bytes),
+            ("cache_hits", engine.cache_hits),
+            ("cache_misses", engine.cache_misses),
+            ("flushes", engine.flushes),
+            ("compactions", engine.compactions),
+            ("table_bytes_written", engine.table_bytes_written),
+            ("log_bytes", engine.log_bytes),
+            ("replayed_bytes", engine.replayed_bytes + self.replication.replayed_bytes()),
+            ("cut_bytes", engine.cut_bytes),
+            ("stalls", engine.stalls),
+            ("disk_free_bytes", disk.free),
+            ("disk_total_bytes", disk.total),
+            ("disk_reserve_bytes", disk.reserve),
+            ("disk_short", u64::from(disk.is_short())),
+            ("disk_pending_ms", self.disk.oldest() / MS),
+            ("sql_memory_bytes", self.memory.held() as u64),
+            ("sql_memory_limit_bytes", self.memory.limit() as u64),
+            ("sql_memory_refused", self.memory.refused()),
+            ("elections_by_silence", elections.by(ElectionCause::Silence)),
+            ("elections_by_support_withdrawn", elections.by(ElectionCause::SupportWithdrawn)),
+            ("elections_by_handover", elections.by(ElectionCause::Handover)),
+            ("elections_by_farewell", elections.by(ElectionCause::Farewell)),
+            ("elections_by_alone", elections.by(ElectionCause::Alone)),
+            ("support_withdrawn", self.replication.withdrawals()),
+            ("heartbeat_ms", self.replication.network().heartbeat_ns() / MS),
+            ("support_ms", self.replication.network().support_ns() / MS),
+            ("barriers_by_lease", self.replication.barriers().by_lease),
+            ("barriers_by_round", self.replication.barriers().by_round),
+            ("requests", requests as u64),
+            ("open_intents", self.leaders.horizon().pending(GroupId::ROWS).len() as u64),
+            ("statement_repeats", repeats),
+            ("sessions", sessions as u64),
+            ("statements", statements),
+            ("slow_statements", slow),
+            ("transactions_by_commit", tally.commits),
+            ("transactions_by_rollback", tally.rollbacks),
+            ("uptime_ms", self.clock.monotonic_ns().saturating_sub(self.opened_at) / MS),
+            ("clock_ms", self.replication.hlc().ms()),
+            ("clock_bound_ms", self.replication.uncertainty_ms()),
+            ("wall_clock_ms", self.clock.wall_ns() / MS),
+            ("flows", self.gateway.len() as u64),
+            ("catalog_version", self.catalog.snapshot().version()),
+        ])
+    }
+
+    /// What is no single number, as CBOR: [how long statements took, how long the log took to be durable,
+    /// {SQLSTATE: errors}]. Durations are [[[bound in ns or null, how many took at most that]..], their sum in ns].
+    pub fn distributions(&self) -> Vec<u8> {
+        let shown = |it: &Histogram| (it.buckets().collect::<Vec<_>>(), it.sum_ns());
+        let (tally, syncs) = (self.sessions.tally(), self.replication.engine().log().syncs());
+        let errors: Map<_, _> =
+            tally.errors.iter().map(|(it, count)| (it.as_str(), count)).collect();
+        minicbor::to_vec((shown(&tally.statements), shown(&syncs), errors)).expect(control::WRITES)
+    }
+}
