@@ -30,7 +30,9 @@ TARGET = {"CARGO_TARGET_DIR": str(Path.home() / ".cache" / "phantomdb" / "target
 @pytest.fixture(scope="module")
 def program() -> str:
     """Return the program that has the reactor's tests."""
-    build = ["cargo", "test", "--locked", "--workspace", "--no-run", "--message-format=json"]
+    # With the features of `ci/test`: with others, all crates would be built once more.
+    build = ["cargo", "test", "--locked", "--workspace", "--features=mutants", "--no-run"]
+    build += ["--message-format=json"]
     here, environment = Path(__file__).parent, TARGET | os.environ
     said = subprocess.run(build, cwd=here, env=environment, check=True, stdout=subprocess.PIPE)
     built = [it for it in map(json.loads, said.stdout.splitlines()) if it.get("executable")]
