@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: apt-get update && apt-get install -y python3-venv && ci/setup
-      - run: tests/integration/run_integration_tests.sh ha --junitxml=ha.xml -o junit_family=xunit1
+      - run: tests/integration/run_integration_tests.sh ha --junitxml=ha.xml
         env:
           PHANTOM_SPLITS: 30
       - uses: actions/upload-artifact@v4
