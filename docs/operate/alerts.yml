@@ -73,11 +73,13 @@ groups:
           summary: "{{ $labels.instance }} takes {{ $value }} s and more for each tenth sync"
           runbook: runbooks.md#a-disk-is-slow
       - alert: PhantomDBClockWrong
-        expr: abs(phantomdb_clock_offset_seconds) > 5
+        expr: >-
+          abs(phantomdb_clock_offset_seconds
+          - on (job) group_left quantile by (job) (0.5, phantomdb_clock_offset_seconds)) > 5
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The wall clock of {{ $labels.instance }} is {{ $value }} s from the cluster's time"
+          summary: "The wall clock of {{ $labels.instance }} is {{ $value }} s from those of the others"
           runbook: runbooks.md#a-clock-is-wrong
       - alert: PhantomDBDamage
         expr: phantomdb_errors_total{sqlstate="XX001"} > 0

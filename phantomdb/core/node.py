@@ -132,8 +132,8 @@ class Node:
         return self._core.hlc()
 
     def now(self) -> datetime:
-        """Return the time of that clock, which all nodes have in common."""
-        return datetime.fromtimestamp((self.hlc() >> 16) / 1_000, UTC)
+        """Return the wall clock's time: that clock stands still while all nodes are down."""
+        return datetime.fromtimestamp(self.stats()["wall_clock_ms"] / 1_000, UTC)
 
     def status(self) -> list[GroupStatus]:
         """Return what is known of each group."""

@@ -105,7 +105,7 @@ class NodeHealth:
         assert own.report is not None, "a node has its own"
         others = [self._other(it) for it in self._roster.members() if it.node != own.node]
         if phase == "serving" and self._started is None:
-            self._started = self._node.now()  # Before, its clock may not know the time.
+            self._started = self._node.now()
         more: dict[str, object] = {
             "postmaster_start_time": self._started and self._started.isoformat(" "),
             "database_system_identifier": str(self._node.cluster),

@@ -8,18 +8,21 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import partial
 from itertools import count
 from pathlib import Path
 
 import psycopg
 import pytest
+from kit.availability import get
 from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, running_cluster, session, wait_ready, wait_until
 from kit.gauges import metric
 from kit.shims.troubled import Trouble
 from kit.steady import settled
 
 from phantomdb.client import view
+from phantomdb.client.admin import Admin
 from phantomdb.client.processes import Cluster, NodeProcess
 
 HOUR_S = 3_600.0
@@ -131,6 +134,10 @@ def test_a_restart_under_a_wrong_clock_and_after_it_serves_within_seconds(
             wait_ready(node, seconds=OUT_MAX_S)
             wait_until(node, "it tells how wrong its clock is", partial(is_off_by, node, seconds))
             with session(node) as db:
+                Admin(node.admin).ask("POST", "/reload")
+                audited = datetime.fromisoformat(get(node, "/v1/audit")[-1]["time"])
+                [(age,)] = db.execute("SELECT now() - $1", [audited])
+                assert abs(age.total_seconds()) < HOUR_S, "people go by wall clocks"
                 insert = "INSERT INTO rows VALUES ($1) ON CONFLICT DO NOTHING"
                 settled(partial(db.execute, insert, (row,)))
             cluster.watch(1.0)

@@ -5,12 +5,14 @@
 //! of the clock is left but the bound, so the node neither votes nor acknowledges nor reads before
 //! its clock has passed it: until then some stamp of its former life may lie ahead of it.
 //!
-//! No wall clock is compared with anything. Physical time (`physical`) begins a little before the
+//! No wall clock alone moves anything far. Physical time (`physical`) begins a little before the
 //! bound, at the earliest moment at which the former life can have ended; `peers` says what time a
 //! majority has.
 //!
 //! - Behind a majority: it goes forward, at once.
-//! - Ahead of it by more than stamps may be: it *waits*. It is silent as after a restart, with the
+//! - Behind one peer, and behind its own wall clock too: it was down with a majority while that peer
+//!   stayed up. It goes as far as both say, and is silent for as long as a promise lasts.
+//! - Ahead of a majority by more than stamps may be: it *waits*. It is silent as after a restart, with the
 //!   majority's time, until that has passed the last of its stamps.
 //! - A node whose log knows no time begins at its wall clock and stamps nothing before it has heard
 //!   a majority, whose time it takes.
@@ -68,7 +70,8 @@ pub enum ClockNews {
         /// Until the majority has come so far.
         wait_ns: Nanos,
     },
-    /// After a start, until the clock has passed what the former life may have stamped.
+    /// After a start, until the clock has passed what the former life may have stamped; after a step to a survivor's
+    /// time, until what was promised before it has run out.
     Starts {
         /// For so long, unless the others are farther.
         wait_ns: Nanos,
@@ -96,6 +99,8 @@ pub struct Stamps {
     is_new: bool,
     /// Whether no majority has been seen yet at the time that this node began with.
     is_unconfirmed: bool,
+    /// Whether it began where a former life had ended, however long ago that was.
+    was_down: bool,
     /// Durable: no stamp above it is issued.
     bound: Timestamp,
     /// Logged, durable from that address on.
@@ -127,6 +132,7 @@ impl Stamps {
             next_judgement: 0,
             is_new: bound.is_none(),
             is_unconfirmed: bound.is_none(),
+            was_down: bound.is_some(),
             bound: bound.map_or(Timestamp::MIN, |bound| bound.at),
             pending: None,
             former: bound.map(|bound| bound.at),
@@ -330,6 +336,27 @@ impl Stamps {
             mark!("physical_time_goes_forward");
             self.put_forward(own, reached);
         }
+        if self.was_down {
+            self.rejoin_survivor(clock, now);
+        }
+    }
+
+    /// Goes where a peer and the own wall clock both are. Nodes that start together know nothing of how long they were
+    /// down, and as a majority they would keep one that has stayed up waiting for as long again.
+    fn rejoin_survivor(&mut self, clock: &dyn Clock, now: Nanos) {
+        let own = self.physical.look(clock, self.slew);
+        let is_far = |time: &Nanos| *time > own + OFFSET_MAX_MS * MS;
+        let furthest = self.peers.furthest(now).filter(is_far);
+        let Some(to) = furthest.map(|peer| peer.min(clock.wall_ns())).filter(is_far) else {
+            return;
+        };
+        mark!("rejoins_a_survivor");
+        self.put_forward(own, to);
+        // The step passes all its promises at once, and a leader that does not hear of it still reads by them.
+        let wait_ns = self.network().support_ns() + OFFSET_MAX_MS * MS;
+        self.former = self.former.max(Some(Timestamp::from_ms((to + wait_ns) / MS)));
+        self.slew = Slew::Hold;
+        self.news.push(ClockNews::Starts { wait_ns });
     }
 
     fn put_forward(&mut self, own: Nanos, to: Nanos) {

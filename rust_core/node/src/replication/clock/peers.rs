@@ -183,6 +183,12 @@ impl PeerClocks {
         agreed(settled.map(|told| told.at_least(now)).chain([own]).collect(), self.members)
     }
 
+    /// The latest time that a peer stamps with, at least.
+    pub fn furthest(&self, now: Nanos) -> Option<Nanos> {
+        let counts = |told: &&Told| told.is_fresh(now) && told.newest.is_settled;
+        self.told.values().filter(counts).map(|told| told.at_least(now)).max()
+    }
+
     /// The latest time that a peer has begun with and no majority is known to have.
     pub fn unconfirmed(&self, now: Nanos) -> Option<Nanos> {
         let counts = |told: &&Told| {

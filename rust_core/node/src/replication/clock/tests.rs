@@ -267,3 +267,23 @@ fn new_nodes_with_wrong_clocks_agree_on_a_time_whoever_hears_whom_first() {
         }
     }
 }
+
+#[test]
+fn one_peer_and_the_wall_clock_take_it_forward_and_it_is_silent_while_its_promises_last() {
+    for (wall_ahead, wanted) in
+        [(0, None), (HOUR_MS, Some(HOUR_MS)), (9 * HOUR_MS, Some(2 * HOUR_MS))]
+    {
+        let clock = Set::at(99_000, wall_ahead);
+        let mut stamps = settled(&clock);
+        let own = physical_ms(&mut stamps, &clock);
+        stamps.hear(NodeId(2), report(own, 0), &clock);
+        stamps.hear(NodeId(3), report(own + 2 * HOUR_MS, -2 * HOUR_MS.cast_signed()), &clock);
+        assert_eq!(physical_ms(&mut stamps, &clock), own + wanted.unwrap_or(0));
+        clock.pass(Network::Lan.support_ns() / MS);
+        cover(&mut stamps, &clock);
+        assert_eq!(stamps.tick(&clock).is_none(), wanted.is_some());
+        clock.pass(OFFSET_MAX_MS + 1);
+        cover(&mut stamps, &clock);
+        assert!(stamps.tick(&clock).is_some());
+    }
+}

@@ -119,3 +119,19 @@ fn a_node_that_was_away_for_hours_takes_the_others_time_when_it_is_back() {
     assert!(world.nodes[2].up.as_mut().unwrap().replication.tick_hlc().is_some());
     assert!(world.has_converged());
 }
+
+#[test]
+fn who_has_stayed_up_is_not_kept_out_by_two_that_come_back_and_meet_first() {
+    let mut world = started(3);
+    (0..2).for_each(|n| world.crash(n, Crash::KeepAll));
+    settle(&mut world, 20_000);
+    world.nodes[2].paused_until = u64::MAX;
+    (0..2).for_each(|n| world.start(n));
+    settle(&mut world, 4_000);
+    world.nodes[2].paused_until = 0;
+    settle(&mut world, 5_000);
+    assert!(world.nodes[2].up.as_mut().unwrap().replication.tick_hlc().is_some());
+    assert!(is_served(&mut world, GID));
+    settle(&mut world, 500);
+    assert!(world.has_converged());
+}
