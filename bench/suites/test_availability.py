@@ -6,13 +6,12 @@ primary leads all groups when it goes. Patroni runs twice: with its defaults, an
 times that it takes and synchronous commits. The clusters are troubled at the same time: they mostly
 wait.
 
-`PHANTOMDB_BENCH_RUNS` is how often each primary goes, 10 times. It needs root, Go, and `ab`
-(apt-get install apache2-utils).
+`PHANTOMDB_BENCH_RUNS` is how often each primary goes, 10 times. It needs root, Go, and `wrk`
+(apt-get install wrk).
 """
 
 import os
 import random
-import re
 import subprocess
 import time
 from collections import Counter
@@ -42,6 +41,8 @@ SECONDS = int(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 DEFAULTS, PEER, OURS = "patroni, defaults", "patroni, fastest", "three nodes"
 #: Writes that follow a trouble: HAProxy has cut its sessions by then.
 AFTERWARDS = 150
+CHECK = Path(__file__).parents[1] / "workloads" / "check.lua"
+CONNECTIONS = ("keep-alive", "close")
 
 Node = NodeProcess | patroni.Member
 
@@ -160,30 +161,29 @@ def test_the_gap(
     print(times_row(trouble.__name__, beside, gaps))
 
 
-def checks(node: Node, percentiles: Path) -> tuple[float, float]:
-    """Return checks a second and their p99 in ms; each has a connection, as HAProxy's do."""
-    how = ("-r", "-c16", f"-t{SECONDS}", "-n1000000", "-mOPTIONS", "-e", str(percentiles))
-    said = subprocess.check_output(["ab", "-q", *how, f"http://{node.admin}/primary"], text=True)
-    assert "Non-2xx" not in said, said
-    assert re.search(r"Failed requests: +0\n", said), said
-    [rate] = re.findall(r"Requests per second: +([\d.]+)", said)
-    [p99] = re.findall(r"^99,(.+)$", percentiles.read_text(), re.MULTILINE)
-    return float(rate), float(p99)
+def checks(node: Node, connection: str) -> tuple[float, float]:
+    """Return checks a second of 16 connections, and their p99 in ms."""
+    how = ("-t1", "-c16", f"-d{SECONDS}s", "--timeout=30s", "-H", f"Connection: {connection}")
+    wrk = ["wrk", *how, "-s", str(CHECK), f"http://{node.admin}/primary"]
+    said = subprocess.check_output(wrk, text=True)
+    rate, p99_us, failed = map(float, said.splitlines()[-1].split())
+    assert not failed, said
+    return rate, p99_us / 1_000
 
 
-def test_health_checks(
-    benchmark: BenchmarkFixture, clusters: dict[str, Balanced], tmp_path: Path
-) -> None:
+def test_health_checks(benchmark: BenchmarkFixture, clusters: dict[str, Balanced]) -> None:
+    """Connections are kept where the server lets them, or end with each check as HAProxy's do."""
+
     def measure(name: str) -> dict[str, tuple[float, float]]:
         primary = clusters[name].settled()[0]
         url = f"postgresql://postgres@{primary.pg}/postgres"
-        alone = checks(primary, tmp_path / "ms")
+        found = {f"{it}, at rest": checks(primary, it) for it in CONNECTIONS}
         subprocess.run(["pgbench", "-iq", "-s4", url], check=True, capture_output=True)
-        load = ["pgbench", "-n", "-c8", f"-T{SECONDS + 1}", url]
+        load = ["pgbench", "-n", "-c8", f"-T{len(CONNECTIONS) * SECONDS + 1}", url]
         with subprocess.Popen(load, stdout=subprocess.DEVNULL) as run:
-            loaded = checks(primary, tmp_path / "ms")
+            found |= {f"{it}, beside pgbench": checks(primary, it) for it in CONNECTIONS}
         assert run.returncode == 0
-        return {"at rest": alone, "beside pgbench": loaded}
+        return found
 
     theirs, ours = benchmark.pedantic(
         lambda: (measure(PEER), measure(OURS)), rounds=1, iterations=1
@@ -193,4 +193,4 @@ def test_health_checks(
         peers, peers_p99 = theirs[when]
         cells = f"{peers:,.0f}, p99 {peers_p99:.1f} ms | "
         cells += f"{rate:,.0f} ({rate / peers:.1f}x), p99 {p99:.1f} ms"
-        print(f"\n| OPTIONS /primary {when} | {cells} |")
+        print(f"\n| OPTIONS /primary, {when} | {cells} |")
