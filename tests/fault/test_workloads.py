@@ -23,7 +23,9 @@ ROUNDS = int(os.environ.get("PHANTOM_KILLS", "2"))
 SEED = os.environ.get("PHANTOM_SEED", "1")
 #: Kinds of work that are done beside each other.
 WORK = ["Lists Bank", "Lists Batches", "Relations Queue", "Altered Tables", "Rows Registers"]
-#: Where `ci/test` has built all tests.
+#: How long all tests may take to be built from nothing, in seconds.
+BUILD_S = 3_600
+#: Where `ci/test` builds them.
 TARGET = {"CARGO_TARGET_DIR": str(Path.home() / ".cache" / "phantomdb" / "target")}
 
 
@@ -34,7 +36,9 @@ def program() -> str:
     build = ["cargo", "test", "--locked", "--workspace", "--features=mutants", "--no-run"]
     build += ["--message-format=json"]
     here, environment = Path(__file__).parent, TARGET | os.environ
-    said = subprocess.run(build, cwd=here, env=environment, check=True, stdout=subprocess.PIPE)
+    said = subprocess.run(
+        build, cwd=here, env=environment, check=True, stdout=subprocess.PIPE, timeout=BUILD_S
+    )
     built = [it for it in map(json.loads, said.stdout.splitlines()) if it.get("executable")]
     [found] = [it for it in built if it["target"]["src_path"].endswith("reactor/tests/it/main.rs")]
     return str(found["executable"])
@@ -89,7 +93,7 @@ def is_quiet(cluster: Cluster) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900 + 30 * ROUNDS)
+@pytest.mark.timeout(900 + 30 * ROUNDS, func_only=True)  # The build may be under way still.
 @pytest.mark.parametrize("work", WORK)
 def test_clients_are_told_the_truth(tmp_path: Path, program: str, work: str) -> None:
     draw = random.Random(f"{SEED} {work}")
