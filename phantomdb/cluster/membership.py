@@ -75,4 +75,5 @@ class Membership:
         for row in rows:
             # A newer node may have appended fields.
             number, name, peer, pg_address, admin_address = cbor2.loads(row.value)[:5]
-            self._members[number] = Member(number, name, peer, pg_address, admin_address)
+            if number != self._node.id:  # Its own may be of a former life still.
+                self._members[number] = Member(number, name, peer, pg_address, admin_address)

@@ -61,3 +61,10 @@ async def test_what_a_node_announces_is_what_others_learn() -> None:
     await known.learn()
     assert known.members[2] == Member(2, "n2", "c:2", "c:1", "c:3")
     assert known.is_complete
+
+
+async def test_a_node_takes_no_word_of_its_former_life_for_where_it_is() -> None:
+    known, core = membership()
+    core.rows.append(cbor2.dumps([1, "n1", "before:2", "before:1", "before:3"]))
+    await known.learn()
+    assert known.own == FIRST
