@@ -16,6 +16,7 @@ for rows, PhantomDB for each row that there is.
 
 import os
 import random
+import re
 from collections.abc import Iterator
 from decimal import Decimal
 
@@ -54,6 +55,8 @@ OUT_OF_RANGE = "22003"
 TOO_LARGE = "54000"
 #: A key of GROUP BY with a parameter that has no type: refused for that, or as no such key.
 UNTYPED_KEY = {("42P18", "42803"), ("42P08", "42803")}
+#: A date of December that is read as an interval: refused by both, as differences.toml says.
+NO_INTERVAL, DECEMBER = ("22015", "22007"), re.compile(r'"\d+-12-\d+')
 
 Shown = dict[str, object]
 
@@ -115,7 +118,17 @@ def is_met(theirs: Answer, ours: Answer, statement: drawn.Drawn) -> bool:
     finds_nothing = any(tag.endswith(" 0") for tag in theirs.tags + ours.tags)
     words = LEAVES_OUT + (CONNECTS if finds_nothing else ())
     may_leave_out = any(word in statement.sql for word in words)
-    return may_leave_out and (is_of_data(theirs) or is_of_data(ours))
+    # PostgreSQL makes two conditions of NOT (a OR b), and has no need of b where a is NULL.
+    splits = "WHERE (NOT (" in statement.sql and " OR " in statement.sql and not theirs.errors
+    return (may_leave_out or splits) and (is_of_data(theirs) or is_of_data(ours))
+
+
+def is_refused_otherwise(theirs: Answer, ours: Answer) -> bool:
+    """Whether both refuse a statement, and it is known that their reasons differ."""
+    states = theirs.sqlstate, ours.sqlstate
+    if states == NO_INTERVAL:
+        return bool(DECEMBER.search(theirs.errors[0]["M"]))
+    return states in UNTYPED_KEY
 
 
 class Both:
@@ -145,7 +158,7 @@ class Both:
         ours, found = prepared(self.found, statement)
         if ours.sqlstate == ABSENT:
             return ABSENT
-        if wanted != found and (theirs.sqlstate, ours.sqlstate) not in UNTYPED_KEY:
+        if wanted != found and not is_refused_otherwise(theirs, ours):
             return f"{statement}\n  PostgreSQL {wanted}\n  PhantomDB  {found}"
         if theirs.errors or not set(theirs.parameter_types) <= drawn.NAMES.keys():
             return ""  # Such as what is taken from a date: nothing draws intervals.

@@ -44,6 +44,10 @@ SELECT interval '1' year, interval '1-2' year to month, interval '1 2:03' day to
 
 SELECT '1 fortnight'::interval
 
+SELECT '1999-11-30'::interval
+
+SELECT '1999-12-31'::interval
+
 SELECT '25:00'::time
 
 SELECT '2024-02-30'::timestamp
