@@ -63,6 +63,11 @@ def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster
         yield cluster
 
 
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Put last what needs a program of cargo's: `ci/test` builds it while the others run."""
+    items.sort(key=lambda item: "program" in getattr(item, "fixturenames", ()))
+
+
 #: For each run of a test so far, whether leaders were elected during it.
 ELECTIONS = pytest.StashKey[list[bool]]()
 #: What fails so often is the cause of its elections.
