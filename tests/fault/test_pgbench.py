@@ -83,8 +83,9 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def test_no_transaction_fails(cluster: Cluster, place: int, script: str, protocol: str) -> None:
     how = ("-n", "-c", "8", "-T", str(SECONDS or 2), "-b", script, "-M", protocol)
     ran = subprocess.run(
-        command(cluster.nodes[place], *how), check=True, capture_output=True, text=True
+        command(cluster.nodes[place], *how), check=False, capture_output=True, text=True
     )
+    assert ran.returncode == 0, ran.stderr
     check(ran.stdout)
     check_sums(cluster, has_history=False)
 
