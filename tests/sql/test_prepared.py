@@ -8,7 +8,7 @@ it looks at a row, in the first five executions of a statement and then no more.
 is absent is not compared, but counted. Nor is which of several values or rows that cannot be
 computed with makes a statement fail, whether one does that LIMIT, a join or an extreme may leave
 out, and the last digit of a sum of floats, which PostgreSQL rounds after each row; nor whether it
-overflows on its way.
+overflows on its way; nor why a statement is refused, in the two cases of `is_refused_otherwise`.
 
 No table is ever empty: PostgreSQL computes a condition that reads no column once, before it looks
 for rows, PhantomDB for each row that there is.
@@ -49,6 +49,7 @@ DIGITS = 14
 LEAVES_OUT = (" JOIN ", " LIMIT ", "min(", "max(", "bool_and(", "every(")
 #: Conditions of parts, which are computed in any order: one may decide before another fails.
 CONNECTS = (" AND ", " OR ", " IN (")
+NEGATED = "WHERE (NOT ("
 FLOAT8, NUMERIC = 701, 1700
 ABSENT = "0A000"
 OUT_OF_RANGE = "22003"
@@ -118,9 +119,16 @@ def is_met(theirs: Answer, ours: Answer, statement: drawn.Drawn) -> bool:
     finds_nothing = any(tag.endswith(" 0") for tag in theirs.tags + ours.tags)
     words = LEAVES_OUT + (CONNECTS if finds_nothing else ())
     may_leave_out = any(word in statement.sql for word in words)
-    # PostgreSQL makes two conditions of NOT (a OR b), and has no need of b where a is NULL.
-    splits = "WHERE (NOT (" in statement.sql and " OR " in statement.sql and not theirs.errors
-    return (may_leave_out or splits) and (is_of_data(theirs) or is_of_data(ours))
+    return may_leave_out and (is_of_data(theirs) or is_of_data(ours))
+
+
+def unsplit(statement: drawn.Drawn) -> drawn.Drawn:
+    """Return a statement of the same meaning whose negated condition PostgreSQL computes whole.
+
+    It makes two conditions of `WHERE NOT (a OR b)`, and so misses an error of b where a is NULL.
+    """
+    sql = statement.sql.replace(NEGATED, "WHERE true IS NOT DISTINCT FROM (NOT (")
+    return drawn.Drawn(sql, statement.types)
 
 
 def is_refused_otherwise(theirs: Answer, ours: Answer) -> bool:
@@ -165,8 +173,10 @@ class Both:
         names = [drawn.NAMES[oid] for oid in theirs.parameter_types]
         texts = [values.choice(drawn.VALUES[name]) for name in names]
         bound = [None if text is None else text.encode() for text in texts]
-        theirs, wanted = executed(self.wanted, statement, bound)
         ours, found = executed(self.found, statement, bound)
+        if is_of_data(ours) and NEGATED in statement.sql:
+            assert not prepared(self.wanted, unsplit(statement))[0].errors
+        theirs, wanted = executed(self.wanted, statement, bound)
         same = wanted == found or is_met(theirs, ours, statement)
         if statement.sql.startswith("DELETE") or bool(theirs.errors) != bool(ours.errors):
             self.fill()
