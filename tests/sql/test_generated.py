@@ -161,7 +161,8 @@ AGGREGATES = [
     "min({text})",
     "max({date})",
     "max({float8})",
-    "min({numeric})",
+    # Which of 0.0 and 0.00 is the least depends on the order of rows, and so on the plan.
+    "trim_scale(min({numeric}))",
     "sum({int4}) FILTER (WHERE {bool})",
     "sum(DISTINCT {int4})",
 ]
