@@ -1,6 +1,6 @@
 """Every third-party dependency has a line that says why it is here, and the lines are true.
 
-`docs/decisions/dependencies.toml` is compared with what asks for packages (pyproject.toml,
+`docs/internals/dependencies.toml` is compared with what asks for packages (pyproject.toml,
 Cargo.toml), with what pins them (ci/constraints.txt, Cargo.lock), with what the packages say of
 their licences, and with the imports of our own sources.
 """
@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 
 ROOT = Path(__file__).parents[2]
-LINES = tomllib.loads((ROOT / "docs" / "decisions" / "dependencies.toml").read_text())
+LINES = tomllib.loads((ROOT / "docs" / "internals" / "dependencies.toml").read_text())
 PYTHON = {line["name"]: line for line in LINES["python"]}
 RUST = {line["name"]: line for line in LINES["rust"]}
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
