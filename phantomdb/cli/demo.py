@@ -23,29 +23,29 @@ FAILED, REFUSED, INTERRUPTED = 1, 3, 130
     type=click.Choice(["1", "3"]),
     default="3",
     show_default=True,
-    help="Processes of the cluster.",
+    help="Number of nodes.",
 )
 @click.option(
     "--load",
     type=click.Choice(["flights", "bank"]),
     default="flights",
     show_default=True,
-    help="Departures from New York in 2013, 367,687 rows in five tables; or a bank's transfers.",
+    help="Workload: New York's flights of 2013 (367,687 rows in five tables), or bank transfers.",
 )
 @click.option(
     "--trouble",
     type=click.Choice(["none", "kill-leader", "failover"]),
     default="none",
     show_default=True,
-    help="What breaks while somebody writes: kill-leader goes with flights, failover with bank.",
+    help="Fault to inject during writes: kill-leader (with flights) or failover (with bank).",
 )
 @click.option(
-    "--keep", is_flag=True, help="Leave the cluster running until Ctrl-C, and its files after."
+    "--keep", is_flag=True, help="Keep the cluster running until Ctrl-C, and keep its files."
 )
 @click.option(
     "--directory",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Where the nodes keep their data; it stays.  [default: a temporary one]",
+    help="Directory for the nodes' data; it is kept.  [default: a temporary one]",
 )
 @click.option(
     "--rows",
@@ -64,14 +64,13 @@ def demo(
     rows: int | None,
     no_color: bool,
 ) -> None:
-    """Start a cluster here, load real data, ask, break it, and check that nothing is lost.
+    """Start a local cluster, load real data, query it, break it, and check that nothing is lost.
 
-    Answers are compared with SQLite's on the same rows. With kill-leader the leader is ended by
-    SIGKILL in the middle of writes, and every acknowledged row is looked for on all nodes. With
-    failover the primary is killed, switched and stopped, behind HAProxy where that is installed.
+    Answers are compared with SQLite's on the same rows. With kill-leader, the leader gets SIGKILL
+    during writes, and every acknowledged row is then checked on all nodes. With failover, the
+    primary is killed, switched over and stopped, behind HAProxy if that is installed.
 
-    Exit codes: 0 everything held; 1 a check failed, which is named; 2 usage; 3 refused; 130
-    interrupted.
+    Exit codes: 0 all checks passed, 1 a check failed, 2 usage, 3 refused, 130 interrupted.
     """
     if trouble not in ("none", {"flights": "kill-leader", "bank": "failover"}[load]):
         raise click.UsageError(f"--trouble {trouble} does not go with --load {load}")
@@ -85,7 +84,7 @@ def demo(
         if find_spec("psycopg") is None:
             raise Refused(
                 "the demo needs psycopg, PostgreSQL's driver",
-                hint="pip install 'phantomdb[demo]'",
+                hint="In a clone of PhantomDB, run: pip install '.[demo]'",
             )
         # Only now, so that `phantomdb --help` works where psycopg is missing.
         from phantomdb.demo.run import Demo, Plan  # noqa: PLC0415

@@ -175,13 +175,13 @@ def test_a_dependency_has_one_line() -> None:
 
 def test_python_packages_are_those_that_the_project_asks_for() -> None:
     asked = asked_for()
-    for use in ("run", "demo", "lint", "build"):
+    for use in ("run", "lint", "build"):
         assert {name for name, line in PYTHON.items() if line["use"] == use} == asked[use], use
     tests = {name for name, line in PYTHON.items() if line["use"] == "test"}
     assert tests == asked["test"] - asked["demo"]
-    # Data is no requirement: it is pinned, and installed without what its code would bring.
-    data = {name for name, line in PYTHON.items() if line["use"] == "data"}
-    assert data == set(PYTHON) - set().union(*asked.values())
+    # The extra `demo` is all that `phantomdb demo` needs, its data included.
+    demo = {name for name, line in PYTHON.items() if line["use"] in ("demo", "data")}
+    assert demo == asked["demo"]
 
 
 def test_pins_are_of_what_has_a_line_and_of_what_that_brings() -> None:
