@@ -34,17 +34,17 @@ class _Verbs(click.Group):
 _HELP = """PhantomDB: a distributed database that speaks PostgreSQL.
 
 \b
-phantomdb demo                      a whole cluster on real data, here
-phantomdb start --data ./node1      one node
-phantomdb status --address H:P      what a cluster is doing
-phantomdb cert authority            certificates of nodes and clients
-phantomdb ha switchover             another primary
-phantomdb proxy haproxy             the file of a balancer
-phantomdb node list                 the members
-phantomdb stop --address H:P        drain a node, and end it
-phantomdb decision list             what has happened, and why
-phantomdb token create ROLE         a login for programs
-phantomdb audit                     who has done what
+phantomdb demo                      run a local cluster on real data
+phantomdb start --data ./node1      run a node
+phantomdb status --address H:P      show members and Raft groups
+phantomdb cert authority            create TLS certificates
+phantomdb ha switchover             change the primary
+phantomdb proxy haproxy             print an HAProxy configuration
+phantomdb node list                 list the members
+phantomdb stop --address H:P        drain and stop a node
+phantomdb decision list             show cluster events and their causes
+phantomdb token create ROLE         create a token for the admin API
+phantomdb audit                     show the audit log of the admin API
 """
 
 

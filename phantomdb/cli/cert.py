@@ -28,29 +28,29 @@ _CERTS = click.option(
     type=_DIRECTORY,
     default=Path("certs"),
     show_default=True,
-    help="The folder of the authority.",
+    help="Directory of the certificate authority.",
 )
 _INTO = click.option(
     "--into",
     type=_DIRECTORY,
     default=None,
-    help="The folder for its files.  [default: a folder of its name in that of the authority]",
+    help="Output directory.  [default: nodes/NAME or clients/ROLE under --certs]",
 )
 _DAYS = click.option(
     "--days",
     type=click.IntRange(1, _DAYS_MAX),
     default=365,
     show_default=True,
-    help="How long it is good.",
+    help="Days until the certificate expires.",
 )
 
 
 @click.group(epilog="Example: phantomdb cert authority && phantomdb cert node n1 --host n1.example")
 def cert() -> None:
-    """Make the certificates of a cluster.
+    """Create the TLS certificates of a cluster.
 
-    One authority is one cluster. Nodes get their certificates by --certs of `phantomdb start`;
-    clients show theirs, which say their role. Nothing is overwritten.
+    Each cluster has its own certificate authority. Nodes load their certificates with
+    `phantomdb start --certs`. A client certificate names a role. Files are never overwritten.
 
     Exit codes: 0 done, 2 usage, 3 refused.
     """
@@ -62,19 +62,19 @@ def cert() -> None:
     "--cluster",
     default="phantomdb",
     show_default=True,
-    help="The cluster's name; nodes of another one are refused.",
+    help="The cluster's name. Nodes whose certificate names another cluster are refused.",
 )
 @click.option(
     "--days",
     type=click.IntRange(1, _DAYS_MAX),
     default=_AUTHORITY_DAYS,
     show_default=True,
-    help="How long it is good.",
+    help="Days until the certificate expires.",
 )
 def authority(*, certs: Path, cluster: str, days: int) -> None:
-    """Make the authority of a cluster.
+    """Create a cluster's certificate authority.
 
-    Whoever has its key can make nodes and clients: keep ca.key off the nodes. All need ca.crt.
+    Anyone with ca.key can issue certificates, so keep it off the nodes. Everyone needs ca.crt.
     """
     with _answering() as output:
         made = Authority.make(cluster, now=_now(), days=days)
@@ -88,15 +88,15 @@ def authority(*, certs: Path, cluster: str, days: int) -> None:
     "--host",
     "hosts",
     multiple=True,
-    help="A host's name or an address where clients reach the node; as often as needed.",
+    help="A host name or IP address at which clients reach the node. Can be repeated.",
 )
 @_CERTS
 @_INTO
 @_DAYS
 def node(*, name: str, hosts: tuple[str, ...], certs: Path, into: Path | None, days: int) -> None:
-    """Make a node's certificate: NAME is what `phantomdb start --name` is given.
+    """Create a node certificate. NAME must match `phantomdb start --name`.
 
-    The folder that is made has all that `phantomdb start --certs` needs.
+    Pass the output directory to `phantomdb start --certs`.
     """
     with _answering() as output:
         if not NodeSettings.is_name(name):
@@ -114,9 +114,9 @@ def node(*, name: str, hosts: tuple[str, ...], certs: Path, into: Path | None, d
 @_INTO
 @_DAYS
 def client(*, role: str, certs: Path, into: Path | None, days: int) -> None:
-    """Make a client's certificate: whoever shows it is ROLE.
+    """Create a client certificate that logs in as ROLE.
 
-    The folder that is made has the files that sslcert, sslkey and sslrootcert of clients name.
+    The output directory has the files for libpq's sslcert, sslkey and sslrootcert.
     """
     with _answering() as output:
         folder = into or folders.folder_of(certs, "clients", role)

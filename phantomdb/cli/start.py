@@ -153,28 +153,31 @@ def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tupl
     type=_Text(),
     default="phantomdb-data",
     show_default=True,
-    help="The data directory.",
+    help="The data directory. Only one process can use it at a time.",
 )
 @click.option(
     "--name",
     type=_Name(),
     default=None,
-    help="The node's name, for people: letters, digits, . _ -  [default: its directory's]",
+    help=(
+        "The node's name: 1 to 63 letters, digits, dots, underscores and hyphens. It is fixed "
+        "once the cluster has formed.  [default: the data directory's name]"
+    ),
 )
 @click.option(
     "--memory",
     type=_Bytes(MEMORY_BYTES_MIN),
     default=MEMORY_BYTES_DEFAULT,
     show_default="256MiB",
-    help="Memory of the storage engine; at least 16MiB.",
+    help="Memory for memtables and caches; at least 16MiB. Units: KiB, MiB, GiB, kB, MB, GB.",
 )
 @click.option(
     "--sql-memory",
     type=_Bytes(SQL_MEMORY_BYTES_MIN),
     default=None,
     help=(
-        "Memory of all that statements hold; at least 16MiB.  "
-        "[default: a quarter of the machine's, or its cgroup's]"
+        "Memory shared by all running statements; at least 16MiB.  "
+        "[default: a quarter of the machine's memory, or of the cgroup's limit if that is lower]"
     ),
 )
 @click.option(
@@ -182,13 +185,13 @@ def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tupl
     type=click.IntRange(0, _SLOW_STATEMENT_MS_MAX),
     default=SLOW_STATEMENT_MS_DEFAULT,
     show_default=True,
-    help="Statements that take so many milliseconds are in the log; 0 is none.",
+    help="Log statements that take at least this many milliseconds; 0 turns this off.",
 )
 @click.option(
     "--join",
     type=_Addresses(),
     default=(),
-    help="Peer addresses of all nodes of a new cluster, this one among them; the same on each.",
+    help="Peer addresses of all nodes of a new cluster, including this one. The same on each node.",
 )
 @click.option(
     "--network",
@@ -196,8 +199,8 @@ def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tupl
     default=Network.LAN.value,
     show_default=True,
     help=(
-        "How far apart the nodes are: lan, shared (busy machines), wan (round trips up to 500 ms). "
-        "All of a cluster take the slowest that one of them was given."
+        "Timing profile for heartbeats and elections: lan, shared (busy machines) or wan (round "
+        "trips of up to 500 ms). The cluster uses the slowest profile of any member."
     ),
 )
 @click.option(
@@ -205,51 +208,51 @@ def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tupl
     type=_Addresses(),
     default="127.0.0.1:5432",
     show_default=True,
-    help="Where PostgreSQL clients connect; others are told of the first.",
+    help="Addresses for PostgreSQL clients. Port 0 picks a free port.",
 )
 @click.option(
     "--listen-pg-read",
     type=_Address(),
     default=None,
-    help="Where sessions begin read only, and read this node's replicas, up to 5 s old.",
+    help="Address for read-only sessions, which read this node's replicas (up to 5 s stale).",
 )
 @click.option(
     "--listen-unix",
     type=_Text(),
     default=None,
-    help="A directory where clients of this machine's user find a socket, .s.PGSQL.<port>.",
+    help="Directory for a Unix socket, `.s.PGSQL.<port>`, that only the node's user can open.",
 )
 @click.option(
     "--listen-peer",
     type=_Addresses(),
     default="127.0.0.1:5433",
     show_default=True,
-    help="Where other nodes connect; they are told of the first.",
+    help="Addresses for connections from other nodes.",
 )
 @click.option(
     "--listen-admin",
     type=_Address(),
     default="127.0.0.1:5434",
     show_default=True,
-    help="Where HTTP is answered: health checks, /metrics, and the verbs of operators.",
+    help="Address for HTTP: health checks, metrics and the admin API.",
 )
 @click.option(
     "--advertise-pg",
     type=_Address(),
     default=None,
-    help="What others are told of --listen-pg.  [default: its first address, or the host's name]",
+    help="SQL address to publish.  [default: the first of --listen-pg, or the host name]",
 )
 @click.option(
     "--advertise-peer",
     type=_Address(),
     default=None,
-    help="What nodes are told of --listen-peer.  [default: its first address, or the --join entry]",
+    help="Peer address to publish.  [default: the first of --listen-peer, or the --join entry]",
 )
 @click.option(
     "--advertise-admin",
     type=_Address(),
     default=None,
-    help="What others are told of --listen-admin.  [default: that address, or the host's name]",
+    help="Admin address to publish.  [default: --listen-admin, or the host name]",
 )
 @click.option(
     "--tags",
@@ -257,32 +260,35 @@ def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tupl
     default="",
     callback=_tags,
     metavar="NAME[=VALUE],...",
-    help="For balancers: nofailover, noloadbalance, and any of your own.",
+    help="Tags for load balancers: nofailover, noloadbalance, or your own.",
 )
 @click.option(
     "--ready-fd",
     type=click.IntRange(1, 1 << 16),
     default=1,
     metavar="N",
-    help="The descriptor that the ready line is written to.  [default: stdout]",
+    help="File descriptor to write the ready line to.  [default: stdout]",
 )
 @click.option(
     "--certs",
     type=_Text(),
     default=None,
-    help="A folder with node.crt, node.key and ca.crt; `phantomdb cert` makes them.",
+    help="Directory with node.crt, node.key and ca.crt, as made by `phantomdb cert node`.",
 )
 @click.option(
     "--insecure",
     "is_insecure",
     is_flag=True,
-    help="Trust whoever reaches this node, from anywhere, encrypted or not.",
+    help="Accept connections from any address without authentication or TLS.",
 )
 @click.option(
     "--distrust-loopback",
     "distrusts_loopback",
     is_flag=True,
-    help="Ask clients of this machine for a certificate too.",
+    help=(
+        "Treat local clients like remote ones: require TLS with a password or a client "
+        "certificate. On the Unix socket, require a password."
+    ),
 )
 def start(
     *,
@@ -309,11 +315,11 @@ def start(
 ) -> None:
     """Run a node in the foreground, until SIGTERM or Ctrl-C.
 
-    Without --join it is a cluster of one. A directory that was formed before needs no --join. One
-    line of JSON on stdout says that it serves, and where; logs are JSON lines on stderr.
+    Without --join the node forms a cluster of one. A restart needs no --join. Once the node is
+    serving, it prints its addresses to stdout as one line of JSON. Logs are JSON lines on stderr.
 
-    Exit codes: 0 stopped, 2 usage, 3 refused, 5 directory in use, 6 damaged, 7 the disk is full or
-    has failed, 8 port in use, 9 data of a newer release.
+    Exit codes: 0 stopped, 2 usage, 3 refused, 5 directory in use, 6 corrupt data, 7 disk full or
+    failed, 8 port in use, 9 data written by a newer release.
     """
     RealWorld.ignore_stray_signals()
     RealWorld.hold_standard_files()

@@ -39,15 +39,17 @@ WATCH_S = 1.0
     type=click.FloatRange(min=0.1, max=60.0),
     default=5.0,
     show_default=True,
-    help="Seconds that a node may take to answer.",
+    help="Seconds to wait for the node's response.",
 )
-@click.option("--watch", "watches", is_flag=True, help="Show it anew each second, until Ctrl-C.")
+@click.option("--watch", "watches", is_flag=True, help="Refresh every second until Ctrl-C.")
 @click.option("--no-color", is_flag=True, help="Print without colours.")
 def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_color: bool) -> None:
-    """Show members, groups and their replicas.
+    """Show the members, the Raft groups and their replicas.
+
+    With --watch, another member is queried if the first stops responding.
 
     Exit codes: 0 healthy; 1 a member is unreachable or degraded, or a group has no leader; 2 usage;
-    3 nobody answers at the address, or not as a node.
+    3 no PhantomDB node responds at the address.
     """
     try:
         where = Address.parse(address)

@@ -18,60 +18,82 @@ from phantomdb.core.profile import SERVER_VERSION
 from phantomdb.serve.health import ClusterHealth
 
 _GAUGES = {
-    "table_bytes": "Bytes of all tables.",
-    "memtable_bytes": "Bytes of the memtables, frozen ones included.",
-    "frozen_memtables": "Memtables that wait for a flush.",
+    "table_bytes": "Bytes in table files.",
+    "memtable_bytes": "Bytes in memtables, including frozen ones.",
+    "frozen_memtables": "Memtables waiting for a flush. Writes stall at 3.",
     "cache_bytes": "Bytes in the block cache.",
-    "log_bytes": "Bytes of the log's segments.",
-    "replayed_bytes": "Bytes of log that the last start applied to memtables.",
-    "cut_bytes": "Bytes that the last start cut from the log's torn tail.",
-    "disk_free_bytes": "Free bytes of the disk with the data directory, when last looked at.",
-    "disk_total_bytes": "Size of that disk in bytes.",
-    "disk_reserve_bytes": "Bytes of it that are kept for the node: under it, writes are refused.",
-    "disk_pending_ms": "Milliseconds that the oldest write or sync is under way; 0 if none is.",
-    "disk_short": "1 while less than the reserve is free, else 0.",
-    "heartbeat_ms": "Milliseconds between two heartbeats to a peer, as --network says.",
-    "support_ms": "Milliseconds that nodes count on each other, as --network says.",
-    "sql_memory_bytes": "Bytes that statements hold: rows, batches, values, writes.",
+    "log_bytes": "Bytes in log segments. Usually tens of MiB; grows while a member is down.",
+    "replayed_bytes": "Bytes of log replayed at the last start.",
+    "cut_bytes": "Bytes of torn, never acknowledged log tail truncated at the last start.",
+    "disk_free_bytes": "Free bytes on the data directory's disk.",
+    "disk_total_bytes": "Size of the data directory's disk in bytes.",
+    "disk_reserve_bytes": "Free bytes below which the node counts its disk as full.",
+    "disk_pending_ms": "Age of the oldest unfinished write or sync in milliseconds; 0 if none.",
+    "disk_short": "1 while free space is below the reserve, else 0.",
+    "heartbeat_ms": "Heartbeat interval in milliseconds, from --network.",
+    "support_ms": "Duration of a lease promise between nodes in milliseconds, from --network.",
+    "sql_memory_bytes": "Bytes held by running statements.",
     "sql_memory_limit_bytes": "Bytes that statements may hold (--sql-memory).",
-    "connections": "Connections of clients and other nodes.",
-    "links": "Links to other nodes that are up.",
-    "requests": "Requests at groups led here that have not ended.",
-    "sessions": "Sessions of clients.",
-    "open_intents": "Entries of large transactions that are neither committed nor aborted.",
-    "flows": "Statements given to leaders that have not ended.",
-    "catalog_version": "Applied index of the newest catalog.",
+    "connections": "Open connections of clients and peers.",
+    "links": "Links to peers that are up.",
+    "requests": "Unfinished requests in the groups that this node leads.",
+    "sessions": "Open client sessions.",
+    "open_intents": "Uncommitted entries of large transactions. They delay garbage collection.",
+    "flows": "Unfinished statements that this node has sent to leaders.",
+    "catalog_version": "Log index of the newest catalog change applied on this node.",
 }
 _COUNTERS = {
-    "cache_hits": "Block look-ups answered by the cache.",
-    "cache_misses": "Block look-ups that read the disk.",
-    "flushes": "Flushes done.",
-    "compactions": "Compactions done.",
+    "cache_hits": "Block lookups served from the cache.",
+    "cache_misses": "Block lookups that read the disk.",
+    "flushes": "Completed memtable flushes.",
+    "compactions": "Completed compactions.",
     "table_bytes_written": "Bytes written by flushes and compactions.",
-    "stalls": "Writes that waited for work in the background.",
-    "statement_repeats": "Statements begun again because a row had changed.",
-    "sql_memory_refused": "Times that statements asked for more than was left.",
-    "statements": "Statements run for sessions.",
-    "slow_statements": "Statements that took as long as --slow-statement-ms says.",
-    "barriers_by_lease": "Read barriers that a lease opened at once.",
-    "barriers_by_round": "Read barriers that waited for a round or for a leader's word.",
-    "support_withdrawn": "Times that this node has ceased to count on another.",
-    "turns": "Turns of the reactor.",
-    "slow_turns": "Turns that took 50 ms or more.",
-    "elections_alone": "Elections held without the control plane, which did not come.",
+    "stalls": "Writes that waited for a flush or compaction.",
+    "statement_repeats": "Statements restarted because a row had changed.",
+    "sql_memory_refused": "Allocations refused with 53200 because --sql-memory was used up.",
+    "statements": "Statements run for this node's sessions.",
+    "slow_statements": "Statements that took at least --slow-statement-ms.",
+    "barriers_by_lease": "Read barriers passed at once under a lease.",
+    "barriers_by_round": "Read barriers that waited for a read-index round or for the leader.",
+    "support_withdrawn": "Lease promises withdrawn because a peer did not renew them in time.",
+    "turns": "Iterations of the reactor's event loop.",
+    "slow_turns": "Reactor iterations that took 50 ms or more. Each is logged with its cause.",
+    "elections_alone": "Campaigns that the core began because the control plane was unresponsive.",
 }
-#: By the name of each: what it is, and the core's count in milliseconds.
+#: Metric name to its help text and the core's counter, which is in milliseconds.
 _SECONDS = {
-    "uptime_seconds": ("Seconds since the core was opened.", "uptime_ms"),
-    "clock_bound_seconds": ("How far clocks of other nodes may be ahead.", "clock_bound_ms"),
+    "uptime_seconds": ("Seconds since the node opened its data directory.", "uptime_ms"),
+    "clock_bound_seconds": ("Upper bound on how far peers' clocks are ahead.", "clock_bound_ms"),
 }
-#: By the name of each: what it is, its label, and how the names of the core's counts begin.
+#: Metric name to its help text, its label, and the prefix of the core's counters.
 _LABELLED = {
-    "connections_ended": ("Connections that have ended, by reason.", "why", "ended_"),
-    "elections": ("Elections that this node began to campaign in.", "cause", "elections_by_"),
-    "transactions": ("Transactions of sessions that have ended.", "outcome", "transactions_by_"),
+    "connections_ended": (
+        (
+            "Closed connections, by reason: client_left, session_ended, refused, drained, "
+            "grace_over, took_too_long, lost, malformed, unfinished, answered, bad_frame, "
+            "replaced, hung_up, unwanted, other_stream, no_core, or bad_tls (TLS was missing, or "
+            "one side rejected a certificate)."
+        ),
+        "why",
+        "ended_",
+    ),
+    "elections": (
+        (
+            "Campaigns begun by this node, by cause: silence (election timeout), "
+            "support_withdrawn (its promise to the leader expired), handover (it was the transfer "
+            "target), farewell (the leader stepped down), or alone (any of these while the "
+            "control plane was unresponsive)."
+        ),
+        "cause",
+        "elections_by_",
+    ),
+    "transactions": (
+        "Finished transactions, by commit or rollback. An autocommit statement counts as one.",
+        "outcome",
+        "transactions_by_",
+    ),
 }
-#: Errors that are shown before the first: an alert on growth misses a series that begins with 1.
+#: Errors exported as 0 from the start: an alert on growth misses a series that begins at 1.
 _EXPECTED = ("25006", "28P01", "40001", "40003", "40P01", "53100", "53200", "57P03", "XX001")
 
 
@@ -106,9 +128,9 @@ def _of_stats(stats: Mapping[str, int]) -> Iterator[Metric]:
         yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
     for name, (help_, key) in _SECONDS.items():
         yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats[key] / 1_000)
-    help_ = "Seconds that turns of the reactor took."
+    help_ = "Seconds spent in iterations of the reactor's event loop."
     yield CounterMetricFamily("phantomdb_turn_seconds", help_, value=stats["turn_us"] / 1e6)
-    help_ = "How far the wall clock is ahead of the time that the cluster goes by."
+    help_ = "Wall clock minus cluster time. Positive on all nodes for a while after a full outage."
     ahead_s = (stats["wall_clock_ms"] - stats["clock_ms"]) / 1_000
     yield GaugeMetricFamily("phantomdb_clock_offset_seconds", help_, value=ahead_s)
     for name, (help_, label, prefix) in _LABELLED.items():
@@ -118,21 +140,21 @@ def _of_stats(stats: Mapping[str, int]) -> Iterator[Metric]:
 
 def _of_distributions(distributions: Distributions) -> Iterator[Metric]:
     for name, help_, histogram in (
-        ("statement_seconds", "How long statements took.", distributions.statements),
-        ("log_sync_seconds", "How long the log took to be durable.", distributions.syncs),
+        ("statement_seconds", "Time from request to last response byte.", distributions.statements),
+        ("log_sync_seconds", "Time for a log write to become durable.", distributions.syncs),
     ):
         buckets = [(str(le).replace("inf", "+Inf"), n) for le, n in histogram.within.items()]
         yield HistogramMetricFamily(f"phantomdb_{name}", help_, buckets, histogram.sum_s)
     errors = dict.fromkeys(_EXPECTED, 0) | dict(distributions.errors)
-    yield _by("errors", "Errors that clients were told.", "sqlstate", errors)
+    yield _by("errors", "Errors sent to clients.", "sqlstate", errors)
 
 
 def _of_groups(groups: Sequence[GroupStatus]) -> Iterator[Metric]:
     for name, help_, values in (
-        ("term", "Term of the group.", [it.term for it in groups]),
-        ("commit", "Commit index of the group's replica here.", [it.commit for it in groups]),
-        ("applied", "Applied index of the group's replica here.", [it.applied for it in groups]),
-        ("leader", "1 if the group is led here.", [it.role == "leader" for it in groups]),
+        ("term", "The group's Raft term.", [it.term for it in groups]),
+        ("commit", "Commit index of this node's replica.", [it.commit for it in groups]),
+        ("applied", "Applied index of this node's replica.", [it.applied for it in groups]),
+        ("leader", "1 if this node leads the group.", [it.role == "leader" for it in groups]),
     ):
         family = GaugeMetricFamily(f"phantomdb_group_{name}", help_, labels=["group"])
         for group, value in zip(groups, values, strict=True):
@@ -153,29 +175,37 @@ def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
         ("node_state", "state", own.state),
     ):
         family = GaugeMetricFamily(
-            f"phantomdb_{name}", f"1, with the node's {label}.", labels=[label]
+            f"phantomdb_{name}", f"Always 1; the label has the node's {label}.", labels=[label]
         )
         family.add_metric([text], 1)
         yield family
     for name, help_, value in (
-        ("phantomdb_lag_bytes", "Bytes of entries that this node misses.", own.lag),
-        ("phantomdb_lag_seconds", "How old what this node has may be.", lag_s),
-        ("phantomdb_raft_unavailable_groups", "Groups of which no leader is known.", unled),
-        ("phantomdb_members_unwell", "Members that are away or in trouble.", unwell),
-        ("patroni_primary", "1 where the system group is led.", leads),
-        ("patroni_replica", "1 on the others.", not leads),
+        ("phantomdb_lag_bytes", "Replication lag in bytes; NaN until first caught up.", own.lag),
+        ("phantomdb_lag_seconds", "Upper bound on staleness; up to 0.5 when idle.", lag_s),
+        ("phantomdb_raft_unavailable_groups", "Groups with no known leader.", unled),
+        ("phantomdb_members_unwell", "Members that are neither running nor streaming.", unwell),
+        ("patroni_primary", "1 if this node leads the system group.", leads),
+        ("patroni_replica", "1 if this node does not lead the system group.", not leads),
         (
             "patroni_postgres_running",
-            "1 while it serves.",
+            "1 unless the node is starting or stopping.",
             own.state not in ("starting", "stopping"),
         ),
-        ("patroni_postgres_streaming", "1 on a replica that is well.", own.state == "streaming"),
-        ("patroni_postgres_server_version", "As server_version_num.", SERVER_VERSION),
+        (
+            "patroni_postgres_streaming",
+            "1 on a replica that has caught up.",
+            own.state == "streaming",
+        ),
+        ("patroni_postgres_server_version", "The value of server_version_num.", SERVER_VERSION),
         ("patroni_postgres_timeline", "The term of the system group.", own.timeline),
-        ("patroni_xlog_location", "Bytes applied by the primary.", position * leads),
-        ("patroni_xlog_replayed_location", "Bytes applied by a replica.", position * (not leads)),
+        ("patroni_xlog_location", "Bytes applied, on the primary; else 0.", position * leads),
+        (
+            "patroni_xlog_replayed_location",
+            "Bytes applied, on a replica; else 0.",
+            position * (not leads),
+        ),
         ("patroni_cluster_unlocked", "1 while no primary is known.", not has_leader),
-        ("patroni_is_paused", "1 during maintenance.", cluster.pause),
+        ("patroni_is_paused", "1 in maintenance mode.", cluster.pause),
     ):
         family = GaugeMetricFamily(name, help_, labels=["scope", "name"])
         family.add_metric([cluster.scope, own.name], math.nan if value is None else value)

@@ -10,16 +10,20 @@ from phantomdb.client.admin import Absent
 
 @click.group(epilog="Example: phantomdb decision explain 12")
 def decision() -> None:
-    """Show what has happened to a cluster, and why."""
+    """Show cluster events and their causes.
+
+    A decision records an election, a switchover, a change in a member's state or a lost quorum.
+    Needs phantom_monitor.
+    """
 
 
 @decision.command("list", epilog="Example: phantomdb decision list --limit 100")
 @remote
 @click.option(
-    "--limit", type=click.IntRange(1, 1_000), default=20, show_default=True, help="How many."
+    "--limit", type=click.IntRange(1, 1_000), default=20, show_default=True, help="Rows to show."
 )
 def list_(door: Remote, *, limit: int) -> None:
-    """Show the last decisions."""
+    """List the latest decisions."""
     rows = json.loads(door.admin.ask("GET", f"/v1/decisions?limit={limit}"))
     door.show(("id", "time", "kind", "what"), rows)
 
@@ -28,7 +32,7 @@ def list_(door: Remote, *, limit: int) -> None:
 @remote
 @click.argument("number", metavar="[ID]", type=click.IntRange(min=1), required=False)
 def explain(door: Remote, *, number: int | None) -> None:
-    """Say why it came to a decision; without an ID, to the last one."""
+    """Explain the decision ID, or the latest one."""
     upto = f"&upto={number}" if number else ""
     rows = json.loads(door.admin.ask("GET", f"/v1/decisions?limit=1{upto}"))
     if not rows or number not in (None, rows[0]["id"]):

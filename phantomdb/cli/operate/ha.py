@@ -15,13 +15,16 @@ _HISTORY = ("TL", "LSN", "Reason", "Timestamp", "New Leader")
 
 @click.group(epilog="Example: phantomdb ha switchover --candidate n2")
 def ha() -> None:
-    """Show who is the primary, and choose another."""
+    """Show or change the primary, with patronictl's commands and columns.
+
+    Switchover, failover, pause and resume need phantom_operator.
+    """
 
 
 @ha.command("list", epilog="Example: phantomdb ha list")
 @remote
 def list_(door: Remote) -> None:
-    """Show the members with their roles and lags."""
+    """List the members with their roles and replication lag."""
     cluster = door.cluster()
     _show(door, cluster, [_row(member) for member in cluster.members])
 
@@ -29,7 +32,7 @@ def list_(door: Remote) -> None:
 @ha.command(epilog="Example: phantomdb ha topology")
 @remote
 def topology(door: Remote) -> None:
-    """Show the primary, and below it who follows."""
+    """Show the primary with its replicas below it."""
     cluster = door.cluster()
     first = [_row(cluster.primary)] if cluster.primary else []
     mark = "+ " if first and not door.as_json else ""
@@ -39,12 +42,16 @@ def topology(door: Remote) -> None:
 
 @ha.command(epilog="Example: phantomdb ha switchover --candidate n2 --at 2030-01-31T04:00Z")
 @remote
-@click.option("--leader", help="Refuse unless this member leads.  [default: who does]")
-@click.option("--candidate", help="Who takes over.  [default: who misses least]")
+@click.option("--leader", help="Fail unless this member is the primary.")
+@click.option("--candidate", help="The new primary.  [default: the member with the least lag]")
 @click.option(
-    "--at", "--scheduled", "at", metavar="TIME", help="When, with a time zone.  [default: now]"
+    "--at",
+    "--scheduled",
+    "at",
+    metavar="TIME",
+    help="Time to run it, with a time zone.  [default: now]",
 )
-@click.option("--cancel", "cancels", is_flag=True, help="Drop the one that is scheduled.")
+@click.option("--cancel", "cancels", is_flag=True, help="Cancel the scheduled switchover.")
 @YES
 def switchover(
     door: Remote,
@@ -55,7 +62,7 @@ def switchover(
     cancels: bool,
     is_sure: bool,
 ) -> None:
-    """Let another member be the primary, and lead all groups. No write is lost."""
+    """Make another member the primary and the leader of all groups. No write is lost."""
     if cancels:
         door.done(door.admin.ask("DELETE", "/switchover"))
         return
@@ -74,10 +81,10 @@ def switchover(
 
 @ha.command(epilog="Example: phantomdb ha failover --candidate n2")
 @remote
-@click.option("--candidate", required=True, help="Who takes over.")
+@click.option("--candidate", required=True, help="The new primary.")
 @YES
 def failover(door: Remote, *, candidate: str, is_sure: bool) -> None:
-    """Let a member be the primary, whoever is now. No write is lost, so it takes a majority."""
+    """Make a member the primary, whichever is now. This needs a majority, and loses no write."""
     if not is_sure:
         click.confirm(f"Let {candidate} take over?", abort=True, err=True)
     door.done(door.admin.ask("POST", "/failover", {"candidate": candidate}))
@@ -86,7 +93,7 @@ def failover(door: Remote, *, candidate: str, is_sure: bool) -> None:
 @ha.command(epilog="Example: phantomdb ha pause")
 @remote
 def pause(door: Remote) -> None:
-    """Begin maintenance: what is scheduled waits. A primary that fails is still replaced."""
+    """Enter maintenance mode: scheduled actions wait. A failed primary is still replaced."""
     door.admin.ask("PATCH", "/config", {"pause": True})
     door.done("Maintenance mode is on; a primary that fails is still replaced.")
 
@@ -94,7 +101,7 @@ def pause(door: Remote) -> None:
 @ha.command(epilog="Example: phantomdb ha resume")
 @remote
 def resume(door: Remote) -> None:
-    """End maintenance."""
+    """Leave maintenance mode."""
     door.admin.ask("PATCH", "/config", {"pause": None})
     door.done("Maintenance mode is off.")
 
@@ -102,7 +109,7 @@ def resume(door: Remote) -> None:
 @ha.command(epilog="Example: phantomdb ha history")
 @remote
 def history(door: Remote) -> None:
-    """Show the last primaries, and why each became it."""
+    """List recent primaries and why each took over."""
     rows = json.loads(door.admin.ask("GET", "/history"))
     door.show(_HISTORY, [dict(zip(_HISTORY, row, strict=False)) for row in rows])
 

@@ -19,7 +19,7 @@ def node() -> None:
 @node.command("list", epilog="Example: phantomdb node list")
 @remote
 def list_(door: Remote) -> None:
-    """Show all members: versions, the groups that they lead, their lags in bytes and in time."""
+    """List the members with their versions, the groups they lead, and their lag."""
     cluster = door.cluster()
     door.show(_COLUMNS, [_row(member, cluster) for member in cluster.members])
 
@@ -28,7 +28,7 @@ def list_(door: Remote) -> None:
 @remote
 @click.argument("name")
 def show(door: Remote, *, name: str) -> None:
-    """Show all that is known of the member NAME; sizes are in bytes."""
+    """Show the details of member NAME. Sizes are in bytes."""
     cluster = door.cluster()
     rows = {member.name: _row(member, cluster) for member in cluster.members}
     if name not in rows:

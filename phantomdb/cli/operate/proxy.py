@@ -11,12 +11,12 @@ from phantomdb.client.haproxy import Fronts, configuration
 
 @click.group(epilog="Example: phantomdb proxy haproxy > haproxy.cfg")
 def proxy() -> None:
-    """Print what a balancer needs to stand in front of a cluster."""
+    """Print a load balancer configuration for the cluster."""
 
 
 @proxy.command(epilog="Example: phantomdb proxy haproxy --bind 10.0.0.5 > /etc/haproxy/haproxy.cfg")
 @remote
-@click.option("--bind", default="127.0.0.1", show_default=True, help="Where HAProxy listens.")
+@click.option("--bind", default="127.0.0.1", show_default=True, help="HAProxy's address.")
 @click.option(
     "--ports",
     type=click.IntRange(1, 65_535),
@@ -24,16 +24,16 @@ def proxy() -> None:
     default=(5000, 5001, 5002, 7000),
     show_default=True,
     metavar="N N N N",
-    help="Of the primary, the replicas, all nodes, and the statistics.",
+    help="Ports for the primary, the replicas, all nodes, and HAProxy's statistics.",
 )
 @click.option(
     "--lag",
     default="10MB",
     show_default=True,
-    help="What a replica may miss: bytes, kB, MB, GB, ms or s.",
+    help="Maximum lag of a replica that gets readers, in bytes, kB, MB, GB, ms or s.",
 )
 def haproxy(door: Remote, *, bind: str, ports: tuple[int, ...], lag: str) -> None:
-    """Print a whole haproxy.cfg for the members of the cluster."""
+    """Print a complete haproxy.cfg for the cluster's members."""
     if not re.fullmatch(r"[0-9]+([kMGT]?B|m?s)?", lag):
         raise click.BadParameter(f"{lag!r} is no amount, as 10MB and 2s are", param_hint="--lag")
     fronts = Fronts(*(Address(bind, port) for port in ports))

@@ -42,26 +42,26 @@ _OPTIONS = (
         "--user",
         default="",
         envvar="PHANTOMDB_USER",
-        help="A role; its password is PHANTOMDB_PASSWORD, or asked for. Or set PHANTOMDB_TOKEN.",
+        help="Role to log in as. The password comes from PHANTOMDB_PASSWORD or a prompt.",
     ),
     click.option(
         "--certs",
         type=click.Path(path_type=Path, file_okay=False),
         envvar="PHANTOMDB_CERTS",
-        help="A folder with ca.crt, to encrypt; with client.crt and client.key, to log in too.",
+        help="Directory with ca.crt for TLS, and optionally client.crt and client.key to log in.",
     ),
     click.option(
         "--timeout",
         type=click.FloatRange(0.1, 3_600),
         default=TIMEOUT_S,
         show_default=True,
-        help="Seconds that the node may take.",
+        help="Seconds to wait for the node's response.",
     ),
-    click.option("--json", "as_json", is_flag=True, help="Print an object a line, for programs."),
+    click.option("--json", "as_json", is_flag=True, help="Print one JSON object per line."),
     click.option("--no-color", is_flag=True, help="Print without colours."),
 )
 #: Of verbs that ask before they act.
-YES = click.option("--yes", "--force", "is_sure", is_flag=True, help="Do not ask.")
+YES = click.option("--yes", "--force", "is_sure", is_flag=True, help="Do not ask for confirmation.")
 
 
 @dataclass(frozen=True, slots=True)

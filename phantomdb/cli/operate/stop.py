@@ -20,12 +20,15 @@ _LOOK_S = 0.1
     "--grace",
     type=click.IntRange(0, 3_600),
     metavar="SECONDS",
-    help="How long open transactions may go on.  [default: 5]",
+    help="Time that open transactions get to finish.  [default: 5]",
 )
-@click.option("--now", "is_now", is_flag=True, help="Wait for no balancer and no session.")
+@click.option("--now", "is_now", is_flag=True, help="Do not wait for load balancers or sessions.")
 @YES
 def stop(door: Remote, *, grace: int | None, is_now: bool, is_sure: bool) -> None:
-    """Stop the node at the address as SIGTERM does, and wait until its doors are closed."""
+    """Drain and stop the node at --address, as SIGTERM does.
+
+    Waits until the node has closed its listeners. Needs phantom_operator.
+    """
     door.cluster()  # Whether it is a node.
     name = json.loads(door.admin.ask("GET", "/patroni"))["patroni"]["name"]
     if not is_sure and click.prompt(f"Type {name} to stop it", err=True) != name:

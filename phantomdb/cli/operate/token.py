@@ -9,7 +9,7 @@ from phantomdb.cli.operate.remote import Remote, remote
 
 @click.group(epilog="Example: phantomdb token create deployer --days 7")
 def token() -> None:
-    """Make and revoke logins of programs."""
+    """Manage bearer tokens for the admin API. Needs phantom_admin."""
 
 
 @token.command(epilog="Example: phantomdb token create deployer --days 7")
@@ -20,10 +20,10 @@ def token() -> None:
     type=click.IntRange(1, 3_650),
     default=30,
     show_default=True,
-    help="How long it is good.",
+    help="Days until the token expires.",
 )
 def create(door: Remote, *, role: str, days: int) -> None:
-    """Print a token that may do what ROLE may at the admin door. It is not shown again."""
+    """Create a token with ROLE's rights in the admin API. It is printed only once."""
     made = door.admin.ask("POST", "/v1/tokens", {"role": role, "seconds": days * 86_400})
     click.echo(made.strip() if door.as_json else json.loads(made)["token"])
 
@@ -31,7 +31,7 @@ def create(door: Remote, *, role: str, days: int) -> None:
 @token.command("list", epilog="Example: phantomdb token list")
 @remote
 def list_(door: Remote) -> None:
-    """Show whose tokens there are, and until when."""
+    """List the tokens with their roles and expiry times."""
     door.show(("id", "role", "expires"), json.loads(door.admin.ask("GET", "/v1/tokens")))
 
 
@@ -39,5 +39,5 @@ def list_(door: Remote) -> None:
 @remote
 @click.argument("name", metavar="ID")
 def revoke(door: Remote, *, name: str) -> None:
-    """End a token, on all nodes at once."""
+    """Revoke a token on all nodes at once."""
     door.done(door.admin.ask("DELETE", "/v1/tokens", {"id": name}))
