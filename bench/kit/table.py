@@ -1,4 +1,4 @@
-"""Figures beside a peer's: medians, spreads, and the table that README.md has."""
+"""Figures beside a peer's: medians, spreads, and the table that docs/benchmarks.md has."""
 
 import statistics
 from collections.abc import Mapping, Sequence

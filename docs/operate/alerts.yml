@@ -7,56 +7,56 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          runbook: runbooks.md#a-node-is-gone
+          summary: "{{ $labels.instance }} does not respond"
+          runbook: runbooks.md#a-node-is-down
       - alert: PhantomDBMemberUnwell
         expr: phantomdb_members_unwell > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} knows of a member that is away or in trouble"
-          runbook: runbooks.md#a-node-is-gone
+          summary: "{{ $labels.instance }} reports a member that is down or unhealthy"
+          runbook: runbooks.md#a-node-is-down
       - alert: PhantomDBNoQuorum
         expr: phantomdb_raft_unavailable_groups > 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} knows no leader of a group"
+          summary: "{{ $labels.instance }} has a group without a leader"
           runbook: runbooks.md#quorum-is-lost
       - alert: PhantomDBLogAlmostFull
         expr: phantomdb_log_bytes > 768 * 2^20
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} will soon let entries go that a member misses"
-          runbook: runbooks.md#a-node-is-gone
+          summary: "{{ $labels.instance }} will soon discard log entries that a member needs"
+          runbook: runbooks.md#a-node-is-down
       - alert: PhantomDBLag
         expr: phantomdb_lag_seconds > 5
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is too far behind to be sent readers"
+          summary: "{{ $labels.instance }} lags too much to serve readers"
           runbook: runbooks.md#a-disk-is-slow
       - alert: PhantomDBDiskFull
         expr: phantomdb_disk_short == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} is under the reserve of its disk"
+          summary: "{{ $labels.instance }} has less free disk space than its reserve"
           runbook: runbooks.md#a-disk-is-full
       - alert: PhantomDBDiskFills
         expr: predict_linear(phantomdb_disk_free_bytes[1h], 4 * 3600) < phantomdb_disk_reserve_bytes
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} will be under the reserve of its disk in four hours"
+          summary: "{{ $labels.instance }} will reach its disk reserve within four hours"
           runbook: runbooks.md#a-disk-is-full
       - alert: PhantomDBDiskStalled
         expr: phantomdb_disk_pending_ms > 1000
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} waits for its disk"
+          summary: "{{ $labels.instance }} is stalled on its disk"
           runbook: runbooks.md#a-disk-is-slow
       - alert: PhantomDBElections
         expr: changes(patroni_postgres_timeline[15m]) > 4
@@ -70,7 +70,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} takes {{ $value }} s and more for each tenth sync"
+          summary: "{{ $labels.instance }} has a 90th percentile sync time of {{ $value }} s"
           runbook: runbooks.md#a-disk-is-slow
       - alert: PhantomDBClockWrong
         expr: >-
@@ -85,5 +85,5 @@ groups:
         expr: phantomdb_errors_total{sqlstate="XX001"} > 0
         labels: { severity: critical }
         annotations:
-          summary: "A statement at {{ $labels.instance }} has met damaged bytes"
-          runbook: runbooks.md#bytes-are-damaged
+          summary: "A statement at {{ $labels.instance }} found corrupt data"
+          runbook: runbooks.md#data-is-corrupt

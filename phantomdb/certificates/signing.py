@@ -24,7 +24,7 @@ from phantomdb.base.settings import NodeSettings
 
 #: As long as a name in a certificate may be (X.520), and a role in PostgreSQL, in bytes.
 NAME_MAX = 63
-_OTHER_TOOLS = "Sign with the tools that made it; docs/operate.md says what nodes look for."
+_OTHER_TOOLS = "Sign with the tools that created it; see docs/operate/security.md."
 #: How far clocks may differ.
 _EARLIER = timedelta(hours=1)
 #: Hosts as certificates name them: labels, the first of which may be any.

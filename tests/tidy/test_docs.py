@@ -1,63 +1,54 @@
-"""Every verb, option and setting is documented where people look."""
+"""Every command, option and setting is documented where people look."""
 
 import ast
 import inspect
-import math
 import re
 import subprocess
 import sys
-from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import fields
 from pathlib import Path
 
 import click
 import pytest
-from kit.status import a_group
 
 from phantomdb.base import settings
 from phantomdb.base.errors import Refused
-from phantomdb.base.settings import Limits, Network
-from phantomdb.base.world import Address
+from phantomdb.base.settings import Limits
 from phantomdb.cli import main
-from phantomdb.core.distributions import Distributions, Histogram
 from phantomdb.node.exits import EXIT_CODES, exit_code
-from phantomdb.node.health import Starting
 from phantomdb.serve import metrics
 from phantomdb.serve.admin import door, patroni
 
 ROOT = Path(__file__).parents[2]
 CONTEXT = click.Context(main)
-VERBS = main.list_commands(CONTEXT)
+COMMANDS = main.list_commands(CONTEXT)
 
 
-def command(verb: str) -> click.Command:
-    """Return a verb's command."""
-    found = main.get_command(CONTEXT, verb)
+def command(name: str) -> click.Command:
+    """Return a command by its name."""
+    found = main.get_command(CONTEXT, name)
     assert found is not None
     return found
 
 
-@pytest.mark.parametrize("verb", VERBS)
-def test_a_verb_and_its_options_say_what_they_do(verb: str) -> None:
-    shown = command(verb)
+@pytest.mark.parametrize("name", COMMANDS)
+def test_a_command_and_its_options_say_what_they_do(name: str) -> None:
+    shown = command(name)
     below = list(shown.commands.values()) if isinstance(shown, click.Group) else []
     for found in [shown, *below]:
         assert found.help
         assert found.epilog is not None
-        assert found.epilog.startswith(f"Example: phantomdb {verb}")
+        assert found.epilog.startswith(f"Example: phantomdb {name}")
         for option in found.params:
             if isinstance(option, click.Option):
                 assert option.help, f"--{option.name}"
                 assert option.help.endswith((".", "]")), f"--{option.name}: a sentence"
 
 
-@pytest.mark.parametrize("verb", VERBS)
-def test_a_verb_is_in_the_readme_and_in_the_first_help(verb: str) -> None:
-    readme = (ROOT / "README.md").read_text()
-    assert f"phantomdb {verb}" in readme or f"ci/{verb}" in readme
-    assert in_operate(f"phantomdb {verb}")
-    assert f"phantomdb {verb}" in (main.help or "")
+@pytest.mark.parametrize("name", COMMANDS)
+def test_a_command_is_in_the_first_help(name: str) -> None:
+    assert f"phantomdb {name}" in (main.help or "")
 
 
 def test_exit_codes_of_start_are_in_its_help() -> None:
@@ -99,46 +90,34 @@ def test_each_metric_is_described() -> None:
     assert all(text.endswith(".") for text in described.values())
 
 
-def in_operate(text: str) -> bool:
-    """Whether the operator's pages have a text."""
-    pages = [ROOT / "docs" / "operate.md", *(ROOT / "docs" / "operate").glob("*.md")]
-    return any(text in page.read_text() for page in pages)
+def reference(page: str) -> str:
+    """Return the text of a page of the reference."""
+    return (ROOT / "docs" / "reference" / page).read_text()
 
 
-def test_each_option_of_start_is_in_the_operators_page() -> None:
-    options = [o for o in command("start").params if isinstance(o, click.Option)]
-    assert options
-    assert not [name for o in options for name in o.opts if not in_operate(f"| `{name}` |")]
-
-
-def test_each_exit_code_of_start_is_in_the_operators_page() -> None:
+def test_each_exit_code_of_start_is_in_the_reference() -> None:
     codes = {0, exit_code(Refused("anything else")), *(code for _, code in EXIT_CODES)}
-    assert not [code for code in sorted(codes) if not in_operate(f"\n| {code} | ")]
+    assert not [code for code in sorted(codes) if f"\n| {code} | " not in reference("errors.md")]
 
 
-def test_each_metric_is_in_the_operators_page() -> None:
-    group = a_group(1, leader=1)
-    health = Starting("n1", Address("h", 1), Address("h", 2), Network.LAN, missing=dict)
-    none = Histogram({math.inf: 0}, 0)
-    counted = Distributions(none, none, {})
-    shown, _ = metrics.exposition(defaultdict(int), counted, [group], health.cluster())
-    names = re.findall(r"^# TYPE (\w+) ", shown.decode(), re.MULTILINE)
-    assert len(names) >= len(metrics._GAUGES | metrics._COUNTERS) + 3
-    assert not [name for name in names if not in_operate(f"| `{name}` |")]
-
-
-def test_each_path_of_the_admin_door_is_in_the_operators_page() -> None:
+def test_each_admin_route_is_in_the_reference() -> None:
     paths = {*patroni.VIEWS, *(path for _, path in door.ROUTES)}
     assert paths
-    assert not [path for path in sorted(paths) if not in_operate(f"| `{path}` |")]
+    assert not [path for path in sorted(paths) if f"| `{path}` |" not in reference("http.md")]
 
 
-def test_alert_rules_are_right_and_name_metrics_and_runbooks_that_exist() -> None:
+def test_each_setting_of_our_own_is_in_the_reference() -> None:
+    sources = (ROOT / "rust_core" / "sql" / "src" / "settings").glob("*.rs")
+    declared = re.compile(r'const \w+: &str = "(phantom\.\w+)"')
+    names = {name for path in sources for name in declared.findall(path.read_text())}
+    assert names
+    assert not [name for name in sorted(names) if f"| `{name}` |" not in reference("settings.md")]
+
+
+def test_alert_rules_are_valid_and_name_metrics_that_exist() -> None:
     rules = ROOT / "docs" / "operate" / "alerts.yml"
     subprocess.run(
         [Path(sys.executable).with_name("promtool"), "check", "rules", rules], check=True
     )
     for name in re.findall(r"(?:phantomdb|patroni)_\w+", rules.read_text()):
-        assert in_operate(f"| `{name.removesuffix('_bucket')}` |")
-    for anchor in re.findall(r"runbooks.md#(.+)", rules.read_text()):
-        assert in_operate(f"\n## {anchor.replace('-', ' ').capitalize()}\n")
+        assert f"| `{name.removesuffix('_bucket')}` |" in reference("metrics.md")

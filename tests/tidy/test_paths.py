@@ -91,11 +91,12 @@ def test_commands_name_crates_and_tests_that_exist() -> None:
             assert any(defined.search(path.read_text()) for path in sources), (crate, name)
 
 
-def test_variables_that_tests_read_are_in_contributing() -> None:
+def test_variables_that_tests_read_are_documented() -> None:
     reads = re.compile(r"""(?:var|var_os|number|environ\.get)\(\s*"((?:PHANTOM_)[A-Z_]+)\"""")
     sources = [*(ROOT / "rust_core").rglob("*.rs"), *(ROOT / "tests").rglob("*.py")]
     read = {name for path in sources for name in reads.findall(path.read_text())}
-    told = set(re.findall(r"PHANTOM_[A-Z_]+", (ROOT / "CONTRIBUTING.md").read_text()))
+    pages = [ROOT / "CONTRIBUTING.md", ROOT / "docs" / "internals" / "testing.md"]
+    told = {name for page in pages for name in re.findall(r"PHANTOM_[A-Z_]+", page.read_text())}
     assert read
     assert read - {"PHANTOM_TRACE_SEED"} <= told
     names = {name for path in sources for name in re.findall(r"PHANTOM_[A-Z_]+", path.read_text())}

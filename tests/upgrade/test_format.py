@@ -1,4 +1,4 @@
-"""A second reader of a release's files, made from docs/format.md alone: its drawings are true.
+"""A second reader of a release's files, written from docs/internals/formats.md alone.
 
 It shares nothing with the crates, so what both read the same way is what is drawn. All of the
 kept directories is read but a torn end: headers, frames, records, edits, tables to the last entry.

@@ -3,7 +3,7 @@
 //! A handshake is cryptography, the dearest thing that a stranger can have done here: a quarter of a
 //! millisecond with keys as we make them, some milliseconds with large ones of RSA. So a turn does a few
 //! of them, and none once they have taken their time; the others wait for the next turn, and statements
-//! and heartbeats have theirs in between (docs/decisions/0009).
+//! and heartbeats have theirs in between (docs/internals/reactor.md).
 
 use std::collections::VecDeque;
 

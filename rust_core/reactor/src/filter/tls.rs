@@ -1,7 +1,7 @@
 //! One encrypted connection: `rustls` with its buffers emptied at each step.
 //!
 //! Idle it holds the keys and one small buffer. The cryptography of a handshake runs where the bytes
-//! come in; docs/decisions/0009 says what that costs.
+//! come in; docs/internals/reactor.md says what that costs.
 
 use std::io;
 

@@ -1,7 +1,7 @@
 //! What else a table's descriptor says: indexes over its rows, and what holds of these.
 //!
 //! An index is a relation of its own beside the table: whoever writes a row writes its entries in the same
-//! transaction (`docs/decisions/0019-index-entries-are-rows.md`).
+//! transaction (`docs/internals/catalog.md`).
 
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;

@@ -7,7 +7,7 @@
 //! looked at.
 //!
 //! Keys that are gone are written once more as they are. So this leader has their locks, whoever had them first, and
-//! the statement runs again under these if somebody has written meanwhile (`docs/decisions/0021`).
+//! the statement runs again under these if somebody has written meanwhile (`docs/internals/transactions.md`).
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};

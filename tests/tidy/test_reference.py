@@ -1,0 +1,120 @@
+"""The pages of docs/reference that are generated from the code are current.
+
+`REWRITE=1 pytest tests/tidy/test_reference.py` writes them.
+"""
+
+import inspect
+import math
+import os
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import click
+import pytest
+from kit.status import a_group
+from prometheus_client.parser import text_string_to_metric_families
+
+from phantomdb.base.settings import Network
+from phantomdb.base.world import Address
+from phantomdb.cli import main
+from phantomdb.cli.operate.remote import remote
+from phantomdb.core.distributions import Distributions, Histogram
+from phantomdb.node.health import Starting
+from phantomdb.serve import metrics
+
+REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
+NOTICE = "<!-- Generated from the code by tests/tidy/test_reference.py. Do not edit. -->"
+CLI_INTRODUCTION = """\
+Every command has `--help`. Where an option has an environment variable, the command line wins.
+
+## Admin options
+
+Commands that call a node's admin API share these options. To log in with a token, set
+`PHANTOMDB_TOKEN`. Exit codes: 0 done, 1 not found or not confirmed, 2 usage, 3 refused, 4 outcome
+unknown, 130 interrupted."""
+METRICS_INTRODUCTION = """\
+Each node serves these at `/metrics`. Counters start at 0 with the process. Histogram buckets double
+from 62.5 µs to 16 s. The `patroni_` metrics have Patroni's names, so its dashboards work."""
+
+
+def commands(group: click.Group, path: str) -> Iterator[tuple[str, click.Command]]:
+    """Yield every command below a group with its full name, parents first."""
+    context = click.Context(group)
+    for name in group.list_commands(context):
+        command = group.get_command(context, name)
+        yield f"{path} {name}", command
+        if isinstance(command, click.Group):
+            yield from commands(command, f"{path} {name}")
+
+
+def option_row(command: click.Command, option: click.Option) -> str:
+    """Return an option's row: its flags and value, its default, its variable and its help."""
+    flags = ", ".join(option.opts)
+    if isinstance(option.type, click.Choice):
+        flags += " " + "\\|".join(option.type.choices)
+    elif not option.is_flag:
+        flags += " " + (option.metavar or option.type.name.upper().removesuffix(" RANGE"))
+    text, _, default = option.help.removesuffix("]").partition("  [default: ")
+    if option.show_default:
+        value = option.default if option.show_default is True else option.show_default
+        default = f"`{' '.join(map(str, value)) if isinstance(value, tuple) else value}`"
+    prefix = command.context_settings.get("auto_envvar_prefix")
+    variable = option.envvar or (prefix and f"{prefix}_{option.name.upper()}")
+    return f"| `{flags}` | {default} | {f'`{variable}`' if variable else ''} | {text} |"
+
+
+def option_rows(command: click.Command) -> list[str]:
+    options = [it for it in command.params if isinstance(it, click.Option) and not it.hidden]
+    return [option_row(command, option) for option in options]
+
+
+def table(columns: list[str], rows: list[str]) -> str:
+    return "\n".join([f"| {' | '.join(columns)} |", "| --- " * len(columns) + "|", *rows])
+
+
+def cli_page() -> list[str]:
+    columns = ["Option", "Default", "Variable", "Meaning"]
+    shared = option_rows(click.command("any")(remote(lambda _: None)))
+    blocks = ["# Command line", NOTICE, CLI_INTRODUCTION, table(columns, shared)]
+    for name, command in commands(main, "phantomdb"):
+        arguments = [it for it in command.params if isinstance(it, click.Argument)]
+        usage = " ".join([name, *(it.human_readable_name for it in arguments)])
+        blocks.append(f"{'#' * len(name.split())} `{usage}`")
+        blocks.append(inspect.cleandoc(command.help).replace("\b\n", ""))
+        if isinstance(command, click.Group):
+            continue
+        blocks.append(f"```\n{command.epilog.removeprefix('Example: ')}\n```")
+        rows = option_rows(command)
+        if set(shared) <= set(rows):
+            blocks.append("Takes the [admin options](#admin-options).")
+            rows = [row for row in rows if row not in shared]
+        if rows:
+            blocks.append(table(columns, rows))
+    return blocks
+
+
+def metrics_page() -> list[str]:
+    health = Starting("n1", Address("h", 1), Address("h", 2), Network.LAN, missing=dict)
+    empty = Histogram({math.inf: 0}, 0)
+    # A labelled family shows its label only if it has a sample.
+    counts = defaultdict(int, {f"{prefix}any": 0 for *_, prefix in metrics._LABELLED.values()})
+    exposed, _ = metrics.exposition(
+        counts, Distributions(empty, empty, {}), [a_group(1, leader=1)], health.cluster()
+    )
+    rows = []
+    for family in text_string_to_metric_families(exposed.decode()):
+        name = family.name + ("_total" if family.type == "counter" else "")
+        labels = ", ".join(f"`{label}`" for label in family.samples[0].labels if label != "le")
+        rows.append(f"| `{name}` | {family.type} | {labels} | {family.documentation} |")
+    columns = ["Metric", "Type", "Labels", "Meaning"]
+    return ["# Metrics", NOTICE, METRICS_INTRODUCTION, table(columns, sorted(rows))]
+
+
+@pytest.mark.parametrize(("name", "blocks"), [("cli.md", cli_page), ("metrics.md", metrics_page)])
+def test_a_generated_page_is_current(name: str, blocks: Callable[[], list[str]]) -> None:
+    text = re.sub(r"\|  (?=\|)", "| ", "\n\n".join(blocks())) + "\n"
+    if os.environ.get("REWRITE"):
+        (REFERENCE / name).write_text(text)
+    assert (REFERENCE / name).read_text() == text, "run this test with REWRITE=1"
