@@ -8,6 +8,7 @@
 //! Release 0.1 had its descriptors in the system group. They are not moved: one holds as long as the
 //! schema key of its table says its version, and no longer once the table is changed or dropped.
 
+mod former;
 mod own;
 mod placement;
 mod unnamed;
@@ -27,6 +28,7 @@ use phantom_types::{
 };
 
 use crate::replication::{Applied, Observer};
+use former::FormerTables;
 
 pub use own::{OwnObjects, own_objects, own_statistics, seen_from};
 pub use placement::{Placement, SYSTEM_SET};
@@ -44,6 +46,7 @@ pub struct Catalog {
     database: Option<u32>,
     /// Of each table its descriptor version, as its group's schema key says.
     schema: Arc<Mutex<Map<u32, u32>>>,
+    former: Arc<Mutex<FormerTables>>,
     placement: Arc<RwLock<Placement>>,
     /// What has the rows, once they are read.
     engine: Arc<OnceLock<Arc<Engine>>>,
@@ -296,14 +299,21 @@ impl Catalog {
                 }
             }
         }
-        let mut changes = Vec::new();
-        for relation in [RelationId::FORMER_TABLES, RelationId::TABLES] {
-            let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
-            while let Some(entry) = rows.next()? {
-                let object = Object::decode(entry.row)?;
-                if schema.get(&object.oid()) == Some(&object.version()) {
-                    changes.push((object.oid(), Some(object)));
-                }
+        let (mut former, mut oids) = (self.former.lock(), Vec::new());
+        let relation = RelationId::FORMER_TABLES;
+        let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
+        while let Some(entry) = rows.next()? {
+            let oid = Object::decode(entry.row)?.oid();
+            former.set(oid, Some(entry.row))?;
+            oids.push(oid);
+        }
+        let mut changes = former.changes(&oids, &schema);
+        let relation = RelationId::TABLES;
+        let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
+        while let Some(entry) = rows.next()? {
+            let object = Object::decode(entry.row)?;
+            if schema.get(&object.oid()) == Some(&object.version()) {
+                changes.push((object.oid(), Some(object)));
             }
         }
         let mut known = KnownTables::new();
@@ -345,6 +355,8 @@ struct CatalogWatcher {
 impl Observer for CatalogWatcher {
     fn applied(&mut self, applied: &Applied<'_>) {
         let (mut changes, mut known) = (OwnObjects::new(), KnownTables::new());
+        // The OIDs whose schema key or former descriptor this batch writes.
+        let mut touched = Vec::new();
         for op in Ops::new(applied.batch.ops) {
             let op = op.expect("a batch was checked before it was proposed");
             // The last eight bytes of a versioned key are its timestamp.
@@ -369,17 +381,29 @@ impl Observer for CatalogWatcher {
                     }
                     None => changes.extend(key_number(columns).map(|oid| (oid, None))),
                 }
+            } else if relation == RelationId::FORMER_TABLES {
+                let Some(oid) = key_number(columns) else { continue };
+                let stored = self.catalog.former.lock().set(oid, row);
+                stored.expect("descriptors are checked before they are written");
+                touched.push(oid);
             } else if relation == RelationId::STATISTICS {
                 // What cannot be read is not known: nothing rests on it.
                 let statistics = row.and_then(|row| Statistics::decode(row).ok()?);
                 known.extend(key_number(columns).map(|oid| (oid, statistics.map(Arc::new))));
             } else if relation.number == RelationId::schema(relation.set).number {
                 self.schema_changed(row, columns);
+                touched.extend(key_number(columns));
             }
+        }
+        if !touched.is_empty() {
+            let schema = self.catalog.schema.lock();
+            changes.splice(..0, self.catalog.former.lock().changes(&touched, &schema));
         }
         if !(changes.is_empty() && known.is_empty()) {
             let mut shown = self.catalog.shown.write();
-            let version = applied.index.0.max(shown.all.version() + 1);
+            // Versions follow the log of the catalog's group; the system group's indexes are unrelated.
+            let index = if applied.gid == GroupId::SYSTEM { 0 } else { applied.index.0 };
+            let version = index.max(shown.all.version() + 1);
             shown.change(version, &changes, &known);
         }
     }

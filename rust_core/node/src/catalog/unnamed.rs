@@ -1,7 +1,7 @@
 //! Which keys no descriptor names: what lies there is of tables and indexes that were dropped, or of whose
 //! making nothing came. Numbers of relations are never used again.
 
-use phantom_base::{Map, Result};
+use phantom_base::{Map, Result, Set};
 use phantom_lsm::KeySpan;
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::RelationId;
@@ -12,7 +12,8 @@ use super::{Catalog, schema_row};
 impl Catalog {
     /// The spans of a colocation set's rows that no descriptor names. `oldest` sees the catalog's group as it
     /// was at some timestamp, `newest` the system's group as it is: release 0.1 had its descriptors there, and
-    /// nobody has written them since.
+    /// nobody has written them since. That group may still be replaying its log, so a schema key without any
+    /// descriptor keeps its table's rows.
     ///
     /// # Errors
     /// `XX001` for rows that do not decode: then nobody knows.
@@ -24,12 +25,14 @@ impl Catalog {
             versions.extend(schema_row(entry.row).map(|(version, oid)| (oid, version)));
         }
         let mut named = Vec::new();
+        let mut undescribed: Set<u32> = versions.keys().copied().collect();
         for (relation, reader) in
             [(RelationId::FORMER_TABLES, newest), (RelationId::TABLES, oldest)]
         {
             let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
             while let Some(entry) = rows.next()? {
                 let object = Object::decode(entry.row)?;
+                undescribed.remove(&object.oid());
                 let is_former = relation == RelationId::FORMER_TABLES;
                 if is_former && versions.get(&object.oid()) != Some(&object.version()) {
                     continue;
@@ -41,6 +44,8 @@ impl Catalog {
                 named.extend(table.indexes.iter().map(|index| index.storage_id));
             }
         }
+        // Release 0.1 stored a table's rows under the number after its OID.
+        named.extend(undescribed.into_iter().map(|oid| oid.saturating_add(1)));
         Ok(between(set, named))
     }
 }

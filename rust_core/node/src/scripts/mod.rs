@@ -86,7 +86,7 @@ fn the_gateway_answers_as_written() {
 }
 
 /// The table of all scripts: `t (k int4 PRIMARY KEY, v int4)`.
-fn table() -> Table {
+pub(crate) fn table() -> Table {
     let column = |name: &str| Column {
         name: name.into(),
         ty: TypeId::INT4,
