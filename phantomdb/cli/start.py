@@ -39,7 +39,11 @@ _TEXT_MAX = 4_096
 _SLOW_STATEMENT_MS_MAX = 86_400_000
 
 
-class _Bytes(click.ParamType[int]):
+class _ParamType(click.ParamType):  # type: ignore[type-arg]
+    """Base of the option types. Click 8.1 to 8.3 crash if `ParamType` is subscripted."""
+
+
+class _Bytes(_ParamType):
     """A size: bytes, or a number with KiB, MiB, GiB, kB, MB or GB."""
 
     name = "bytes"
@@ -63,7 +67,7 @@ class _Bytes(click.ParamType[int]):
         return size
 
 
-class _Text(click.ParamType[str]):
+class _Text(_ParamType):
     """Text as it can be sent and stored: the system takes any bytes for an argument."""
 
     name = "text"
@@ -82,7 +86,7 @@ class _Text(click.ParamType[str]):
         return text
 
 
-class _Name(click.ParamType[str]):
+class _Name(_ParamType):
     """A node's name."""
 
     name = "name"
@@ -98,7 +102,7 @@ class _Name(click.ParamType[str]):
         return text
 
 
-class _Address(click.ParamType[Address]):
+class _Address(_ParamType):
     """HOST:PORT."""
 
     name = "host:port"
@@ -115,7 +119,7 @@ class _Address(click.ParamType[Address]):
             self.fail(str(error), param, ctx)
 
 
-class _Addresses(click.ParamType[tuple[Address, ...]]):
+class _Addresses(_ParamType):
     """HOST:PORT,HOST:PORT,.."""
 
     name = "host:port,..."
