@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import math
 import os
 import random
 import re
@@ -297,8 +298,8 @@ class RealWorld:
 
     @staticmethod
     def cores() -> int:
-        """How many processors this process may use."""
-        return len(os.sched_getaffinity(0))
+        """How many processors this process may use: its affinity, or less under a cgroup quota."""
+        return cores_of(len(os.sched_getaffinity(0)), cpu_quotas(_read(_OWN_CGROUPS), _CGROUPS))
 
     @staticmethod
     def memory_bytes() -> int:
@@ -315,24 +316,44 @@ def _read(path: Path) -> str:
         return ""  # Not this kind of system, or not this kind of cgroup.
 
 
-def memory_bound_files(own_cgroups: str) -> list[str]:
-    """Return the files with bounds of memory below `/sys/fs/cgroup`, those of parents included.
+def _cgroup_files(own_cgroups: str, controller: str, *, v2: str, v1: str) -> list[str]:
+    """Return a controller's files below `/sys/fs/cgroup`, those of parent cgroups included.
 
     `own_cgroups` is `/proc/self/cgroup`: lines of `number:controllers:path`; version 2 has no
     controllers. A container often sees its own cgroup as the root whatever the path says.
     """
-    files = ["memory.max", "memory/memory.limit_in_bytes"]
+    files = [v2, f"{controller}/{v1}"]
     for line in own_cgroups.splitlines():
         _, _, rest = line.partition(":")
         controllers, _, path = rest.partition(":")
-        if controllers and "memory" not in controllers.split(","):
+        if controllers and controller not in controllers.split(","):
             continue
-        above = "memory/" if controllers else ""
-        file = "memory.limit_in_bytes" if controllers else "memory.max"
+        above, file = (f"{controller}/", v1) if controllers else ("", v2)
         parts = [part for part in path.split("/") if part]
         if ".." not in parts:
             files += [f"{above}{'/'.join(parts[:n])}/{file}" for n in range(1, len(parts) + 1)]
     return files
+
+
+def cpu_quotas(own_cgroups: str, root: Path) -> list[str]:
+    """Return the quota of each cgroup of this process as `cpu.max` has it: `QUOTA PERIOD`."""
+    quotas = []
+    for file in _cgroup_files(own_cgroups, "cpu", v2="cpu.max", v1="cpu.cfs_quota_us"):
+        path = root / file
+        period = "" if path.name == "cpu.max" else _read(path.with_name("cpu.cfs_period_us"))
+        quotas.append(f"{_read(path)} {period}")
+    return quotas
+
+
+def cores_of(affinity: int, quotas: Sequence[str]) -> int:
+    """Return the least of `affinity` and the quotas, rounded up; `max` and -1 are no limit."""
+    found = (re.fullmatch(r"([1-9]\d{0,19})\s+([1-9]\d{0,19})", it.strip()) for it in quotas)
+    return min([affinity, *(math.ceil(int(it[1]) / int(it[2])) for it in found if it)])
+
+
+def memory_bound_files(own_cgroups: str) -> list[str]:
+    """Return the files with memory limits below `/sys/fs/cgroup`, those of parents included."""
+    return _cgroup_files(own_cgroups, "memory", v2="memory.max", v1="memory.limit_in_bytes")
 
 
 def memory_of(meminfo: str, bounds: Sequence[str]) -> int:

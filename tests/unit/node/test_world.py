@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from phantomdb.base.world import Address
+from phantomdb.node import world
 from phantomdb.node.world import RealNetwork, RealWorld, memory_bound_files, memory_of
 
 HERE = Address("127.0.0.1", 0)
@@ -129,3 +130,35 @@ def test_bounds_of_memory_are_looked_for_in_all_parents_of_both_versions() -> No
 
 def test_this_machine_has_memory() -> None:
     assert RealWorld.memory_bytes() >= 64 << 20
+
+
+@pytest.mark.parametrize(
+    ("own", "files", "cores"),
+    [
+        ("0::/\n", {}, 16),
+        ("0::/\n", {"cpu.max": "max 100000\n"}, 16),
+        ("0::/\n", {"cpu.max": "200000 100000\n"}, 2),
+        ("0::/\n", {"cpu.max": "150000 100000\n"}, 2),
+        ("0::/\n", {"cpu.max": "1000 100000\n"}, 1),
+        ("0::/\n", {"cpu.max": "6400000 100000\n"}, 16),
+        ("0::/\n", {"cpu.max": "100000 0\n"}, 16),
+        ("0::/a/b\n", {"a/cpu.max": "300000 100000\n", "a/b/cpu.max": "max 100000\n"}, 3),
+        ("0::/a/b\n", {"a/cpu.max": "300000 100000\n", "a/b/cpu.max": "50000 50000\n"}, 1),
+        ("1:cpu:/\n", {"cpu/cpu.cfs_quota_us": "-1\n", "cpu/cpu.cfs_period_us": "100000\n"}, 16),
+        (
+            "1:cpu,cpuacct:/a\n",
+            {"cpu/a/cpu.cfs_quota_us": "400000\n", "cpu/a/cpu.cfs_period_us": "100000\n"},
+            4,
+        ),
+    ],
+)
+def test_a_cgroups_cpu_quota_limits_the_cores(
+    own: str, files: dict[str, str], cores: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, text in (files | {"own": own}).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr(world, "_CGROUPS", tmp_path)
+    monkeypatch.setattr(world, "_OWN_CGROUPS", tmp_path / "own")
+    monkeypatch.setattr("os.sched_getaffinity", lambda _: set(range(16)))
+    assert RealWorld.cores() == cores
