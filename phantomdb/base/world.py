@@ -11,10 +11,19 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from enum import Enum
+from ipaddress import ip_address
 from pathlib import Path
 from typing import Protocol, Self
 
 _PORT_MAX = 65_535
+
+
+def is_loopback(host: str) -> bool:
+    """Whether only this machine reaches it."""
+    try:
+        return host == "localhost" or ip_address(host).is_loopback
+    except ValueError:
+        return False  # A name: who it belongs to is for others to say.
 
 
 @dataclass(frozen=True, slots=True, order=True)

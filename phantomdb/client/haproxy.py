@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from phantomdb.base.errors import Refused
-from phantomdb.base.world import Address
+from phantomdb.base.world import Address, is_loopback
 from phantomdb.client.admin import Admin
 from phantomdb.client.view import Member
 
@@ -64,7 +64,11 @@ class Fronts:
 
 
 def configuration(members: Sequence[Member], fronts: Fronts, *, lag: str = "10MB") -> str:
-    """Return the file; raises `Refused` while a member has not told where its doors are."""
+    """Return the file.
+
+    Raises `Refused` if a member's addresses are unknown, or if its SQL address is reachable from
+    other machines and its admin address is not.
+    """
     writers = "".join(_server(member, member.port) for member in members)
     readers = "".join(_server(member, member.read_port or member.port) for member in members)
     sections = (
@@ -97,6 +101,12 @@ def _server(member: Member, port: int) -> str:
         hint = "Start it, and ask again in a moment."
         raise Refused(f"{member.name!r} has not told where its doors are", hint=hint)
     admin = member.admin
+    if is_loopback(admin.host) and not is_loopback(member.host):
+        raise Refused(
+            f"HAProxy cannot check {member.name}: its SQL address is on {member.host}, but its "
+            f"admin address is {admin}, which to HAProxy means its own machine",
+            hint=f"Restart {member.name} with a --listen-admin address that HAProxy can reach.",
+        )
     elsewhere = "" if admin.host == member.host else f" addr {admin}"
     door = Address(member.host, port)
     return f"    server {member.name} {door} check{elsewhere} port {admin.port}\n"

@@ -10,15 +10,7 @@ from ipaddress import ip_address
 
 from phantomdb.base.errors import UsageError
 from phantomdb.base.settings import NodeSettings
-from phantomdb.base.world import Address
-
-
-def is_loopback(host: str) -> bool:
-    """Whether only this machine reaches it."""
-    try:
-        return host == "localhost" or ip_address(host).is_loopback
-    except ValueError:
-        return False  # A name: who it belongs to is for others to say.
+from phantomdb.base.world import Address, is_loopback
 
 
 def is_any(host: str) -> bool:
