@@ -22,7 +22,7 @@ from phantomdb.wire import messages
 
 HERE = Path(__file__).parent
 RELEASES = sorted(path for path in HERE.iterdir() if (path / "control.bin").exists())
-BYTES_MAX = 256 << 10
+BYTES_MAX = 1 << 20
 
 Row = tuple[Any, ...]
 #: Messages that release 0.1 did not have.

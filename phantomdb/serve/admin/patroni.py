@@ -26,6 +26,8 @@ def cluster(health: Health) -> Response:
     for member in told["members"]:
         lag = "unknown" if member["lag"] is None else member["lag"]
         member.update(lag=lag, receive_lag=lag, replay_lag=lag)
+    # The first release's name for the cluster's id; `scope` is Patroni's.
+    told["cluster"] = told["scope"]
     optional = ("pause", "scheduled_switchover")
     return Response.of({name: it for name, it in told.items() if it or name not in optional})
 

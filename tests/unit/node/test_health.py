@@ -177,4 +177,4 @@ async def test_a_node_that_starts_shows_itself_alone() -> None:
     shown = json.loads(patroni.cluster(told).body)
     [own] = shown["members"]
     assert (own["name"], own["state"], own["lag"]) == ("n1", "starting", "unknown")
-    assert list(shown) == ["members", "groups", "scope", "answered_by", "network"]
+    assert list(shown) == ["members", "groups", "scope", "answered_by", "network", "cluster"]

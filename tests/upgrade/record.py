@@ -1,0 +1,106 @@
+"""Records an installed release: `python tests/upgrade/record.py PYTHON NAME`; see README.md.
+
+PYTHON is the interpreter that has the release installed. Three of its nodes take the workload
+through psql, and their directories are archived into the folder NAME beside this file.
+"""
+
+import json
+import lzma
+import subprocess
+import sys
+import tarfile
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+HERE = Path(__file__).parent
+sys.path.append(str(HERE.parent))
+
+from kit.cluster import running_cluster, wait_caught_up  # noqa: E402
+from upgrade import interface, workload  # noqa: E402
+
+from phantomdb.client.processes import Cluster, NodeProcess  # noqa: E402
+
+#: Its memtable, of 12 MiB, holds one round of `workload.OBJECTS`, but not the filler as well.
+MEMORY_BYTES = 128 << 20
+
+
+def psql_command(node: NodeProcess) -> list[str]:
+    """Return a psql that prints bare rows and stops at the first error."""
+    dsn = f"host={node.pg.host} port={node.pg.port} user=postgres client_encoding=UTF8"
+    return ["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", f"{dsn} options=-cTimeZone=UTC"]
+
+
+def psql(node: NodeProcess, script: str) -> str:
+    """Run a script and return its output."""
+    return subprocess.check_output(psql_command(node), input=script, text=True, timeout=300)
+
+
+def write(cluster: Cluster) -> dict[str, list[str]]:
+    """Write the workload, through each node in turn; return the release's own answers."""
+    first, second, third = cluster.nodes
+    psql(first, workload.OBJECTS.format(s="flushed"))
+    psql(second, workload.FILLER)
+    psql(third, workload.OBJECTS.format(s="logged"))
+    psql(first, workload.CHANGES)
+    return {query: psql(first, query).splitlines() for query in workload.ALL_QUERIES}
+
+
+def end(cluster: Cluster, kind: str) -> None:
+    """Stop or kill all nodes, with a large transaction open."""
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(psql_command(cluster.nodes[0]), text=True, **pipes) as client:
+        client.stdin.write(f"{workload.UNFINISHED} SELECT 'written';\n")
+        client.stdin.flush()
+        assert client.stdout.readline() == "written\n"
+        for node in cluster.nodes:
+            wait_caught_up(cluster, node)
+        if kind == "killed":
+            for node in cluster.nodes:
+                node.kill()
+        else:
+            assert cluster.end() == [0, 0, 0]
+
+
+def check_placement(directory: Path) -> None:
+    """Check that the first round of the workload is in table files and the second is not."""
+    tables = b"".join(path.read_bytes() for path in (directory / "tables").iterdir())
+    assert b"flushed" in tables, f"{directory}: nothing was flushed"
+    assert b"logged" not in tables, f"{directory}: the second round was flushed"
+
+
+def archive(cluster: Cluster, file: Path) -> None:
+    """Pack the nodes' directories. The large dictionary lets replicas share their bytes."""
+    filters = [{"id": lzma.FILTER_LZMA2, "preset": 6, "dict_size": 64 << 20}]
+    with lzma.open(file, "wb", filters=filters) as out, tarfile.open(fileobj=out, mode="w") as tar:
+        for node in cluster.nodes:
+            check_placement(node.directory)
+            tar.add(node.directory, node.name)
+
+
+def save(file: Path, value: object) -> None:
+    """Write JSON with one item a line."""
+    file.write_text(json.dumps(value, indent=0, ensure_ascii=False, default=sorted) + "\n")
+
+
+def main(python: str, name: str) -> None:
+    folder = HERE / name
+    if folder.exists():
+        sys.exit(f"{folder} exists: a recorded release is never changed")
+    folder.mkdir()
+    command = (python, "-P", "-m", "phantomdb", "start")
+    for kind in ("stopped", "killed"):
+        with (
+            TemporaryDirectory() as top,
+            running_cluster(Path(top), command=command, memory_bytes=MEMORY_BYTES) as cluster,
+        ):
+            answers = write(cluster)
+            end(cluster, kind)
+            archive(cluster, folder / f"{kind}.tar.xz")
+        save(folder / f"{kind}.json", answers)
+    with TemporaryDirectory() as top, running_cluster(Path(top), command=command) as cluster:
+        served = interface.served(python, cluster)
+    save(folder / "interface.json", {"flags": interface.flags(python), **served})
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,76 @@
+"""Clusters that an installed release wrote open with all their data, and go on working."""
+
+import json
+import tarfile
+from pathlib import Path
+
+import psycopg
+import pytest
+from kit.cluster import running_cluster, session
+from upgrade import workload
+from upgrade.record import psql
+
+from phantomdb.client.processes import NodeProcess
+
+ARCHIVES = sorted(
+    file
+    for file in Path(__file__).parent.glob("*/*.tar.xz")
+    if (file.parent / "interface.json").exists()
+)
+
+
+def check_answers(node: NodeProcess, expected: dict[str, list[str]]) -> None:
+    """Compare a node's answers with those that the release gave."""
+    script = "".join(f"{query};\n\\echo ---\n" for query in expected)
+    answers = [part.splitlines() for part in psql(node, script).split("---\n")[:-1]]
+    assert dict(zip(expected, answers, strict=True)) == expected
+
+
+def check_rules(node: NodeProcess, schema: str) -> None:
+    """Check the constraints, sequences, rights and databases of one round of the workload."""
+    errors = psycopg.errors
+    with session(node) as db:
+        db.execute(f"SET search_path = {schema}".encode())
+        for statement, error in (
+            (b"INSERT INTO people (name) VALUES ('ADA')", errors.UniqueViolation),
+            (b"INSERT INTO people (name, age) VALUES ('x', -1)", errors.CheckViolation),
+            (b"INSERT INTO orders (person) VALUES (10)", errors.ForeignKeyViolation),
+        ):
+            with pytest.raises(error):
+                db.execute(statement)
+        [(last_id, last_ticket)] = db.execute("SELECT max(id), max(ticket) FROM people").fetchall()
+        insert = "INSERT INTO people (name) VALUES ('new') RETURNING id, ticket, mood::text, city"
+        [(new_id, ticket, *defaults)] = db.execute(insert).fetchall()
+        assert (new_id > last_id, ticket > last_ticket, defaults) == (True, True, ["calm", "Oslo"])
+        db.execute("DELETE FROM people WHERE id = 1")
+        assert db.execute("SELECT * FROM orders WHERE person = 1").fetchall() == []
+        # The unfinished transaction holds no row.
+        assert db.execute("UPDATE large SET v = 'new' WHERE k <= 3").rowcount == 3
+    dsn = f"host={node.pg.host} port={node.pg.port}"
+    with psycopg.connect(f"{dsn} user={schema}_user dbname=postgres", autocommit=True) as db:
+        assert db.execute("SHOW statement_timeout").fetchall() == [("77s",)]
+        assert db.execute(f"SELECT * FROM {schema}.spending".encode()).fetchall()
+        with pytest.raises(errors.InsufficientPrivilege):
+            db.execute(f"SELECT * FROM {schema}.people".encode())
+    with psycopg.connect(f"{dsn} user=postgres dbname={schema}_db") as db:
+        assert db.execute("SELECT * FROM elsewhere").fetchall() == [(schema,)]
+
+
+@pytest.mark.parametrize("archive", ARCHIVES, ids=lambda file: f"{file.parent.name}-{file.name}")
+def test_a_cluster_of_a_release_opens_whole(archive: Path, tmp_path: Path) -> None:
+    with tarfile.open(archive) as tar:
+        tar.extractall(tmp_path, filter="data")
+    expected = json.loads(archive.with_name(archive.name.replace("tar.xz", "json")).read_text())
+    with running_cluster(tmp_path) as cluster:
+        for node in cluster.nodes:
+            check_answers(node, expected)
+        # Reads go to the leader, so each replica is also read by itself.
+        for node in cluster.nodes:
+            stale = {f"SET phantom.follower_reads = bounded; {it}": expected[it] for it in expected}
+            check_answers(node, stale)
+        for node, schema in zip(cluster.nodes, workload.SCHEMAS, strict=False):
+            check_rules(node, schema)
+
+
+def test_both_kinds_of_a_release_are_recorded() -> None:
+    assert {file.name for file in ARCHIVES} == {"stopped.tar.xz", "killed.tar.xz"}
