@@ -116,8 +116,8 @@ def running_patroni(
     folder: Path, etcd: Etcd, scope: str, settings: Mapping[str, object]
 ) -> Iterator[list[Member]]:
     """Start three members; a balancer tells when they serve."""
-    doors = (Address("127.0.0.1", port) for port in free_ports(6, RealWorld.make().random))
-    members = [Member(folder, f"{scope}{n}", next(doors), next(doors)) for n in (1, 2, 3)]
+    endpoints = (Address("127.0.0.1", port) for port in free_ports(6, RealWorld.make().random))
+    members = [Member(folder, f"{scope}{n}", next(endpoints), next(endpoints)) for n in (1, 2, 3)]
     with ExitStack() as stack:
         for member in members:
             member.configure(scope, etcd, settings)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """What one door did in each round: statements a second, and microseconds of CPU a statement."""
+    """One endpoint's rounds: statements per second, and microseconds of CPU per statement."""
 
     rates: Sequence[float]
     cpu_us: Sequence[float]
@@ -28,47 +28,47 @@ class Cell:
         return f"{min(self.rates):,.0f}..{max(self.rates):,.0f}"
 
 
-def row(what: str, peer: str, doors: Mapping[str, Cell]) -> str:
-    """Return a row of the table: each door's median and its ratio to the peer's, and its CPU."""
+def row(what: str, peer: str, endpoints: Mapping[str, Cell]) -> str:
+    """Return a table row: each endpoint's median, its ratio to the peer's, and its CPU."""
     cells = [what]
-    for door, cell in doors.items():
-        ratio = "" if door == peer else f" ({cell.rate / doors[peer].rate:.2f}x)"
+    for endpoint, cell in endpoints.items():
+        ratio = "" if endpoint == peer else f" ({cell.rate / endpoints[peer].rate:.2f}x)"
         cells.append(f"{cell.rate:,.0f}{ratio}, {cell.cpu:.0f} us")
     return f"| {' | '.join(cells)} |"
 
 
-def times_row(what: str, peer: str, doors: Mapping[str, Sequence[float]]) -> str:
-    """Return a row of milliseconds: each door's median, its ratio to the peer's, its spread."""
+def times_row(what: str, peer: str, endpoints: Mapping[str, Sequence[float]]) -> str:
+    """Return a row of milliseconds: each endpoint's median, its ratio to the peer's, its spread."""
     cells = [what]
-    beside = statistics.median(doors[peer])
-    for door, times in doors.items():
+    beside = statistics.median(endpoints[peer])
+    for endpoint, times in endpoints.items():
         median = statistics.median(times)
-        ratio = "" if door == peer else f" ({median / beside:.2f}x)"
+        ratio = "" if endpoint == peer else f" ({median / beside:.2f}x)"
         cells.append(f"{median:,.2f} ms{ratio}, {min(times):,.2f}..{max(times):,.2f}")
     return f"| {' | '.join(cells)} |"
 
 
-def times_figures(peer: str, doors: Mapping[str, Sequence[float]]) -> dict[str, object]:
+def times_figures(peer: str, endpoints: Mapping[str, Sequence[float]]) -> dict[str, object]:
     """Return the same for the record."""
-    beside = statistics.median(doors[peer])
+    beside = statistics.median(endpoints[peer])
     found: dict[str, object] = {}
-    for door, times in doors.items():
+    for endpoint, times in endpoints.items():
         median = statistics.median(times)
-        found[f"{door} p50 ms"] = round(median, 3)
-        found[f"{door} p50 ms spread"] = f"{min(times):,.2f}..{max(times):,.2f}"
-        if door != peer:
-            found[f"{door} / {peer} p50"] = round(median / beside, 3)
+        found[f"{endpoint} p50 ms"] = round(median, 3)
+        found[f"{endpoint} p50 ms spread"] = f"{min(times):,.2f}..{max(times):,.2f}"
+        if endpoint != peer:
+            found[f"{endpoint} / {peer} p50"] = round(median / beside, 3)
     return found
 
 
-def figures(peer: str, doors: Mapping[str, Cell]) -> dict[str, object]:
+def figures(peer: str, endpoints: Mapping[str, Cell]) -> dict[str, object]:
     """Return the same for the record."""
     found: dict[str, object] = {}
-    for door, cell in doors.items():
-        found[f"{door} rate"] = round(cell.rate)
-        found[f"{door} spread"] = cell.spread
-        found[f"{door} cpu us"] = round(cell.cpu, 1)
-        if door != peer:
-            found[f"{door} / {peer}"] = round(cell.rate / doors[peer].rate, 3)
-            found[f"{door} / {peer} cpu"] = round(cell.cpu / doors[peer].cpu, 3)
+    for endpoint, cell in endpoints.items():
+        found[f"{endpoint} rate"] = round(cell.rate)
+        found[f"{endpoint} spread"] = cell.spread
+        found[f"{endpoint} cpu us"] = round(cell.cpu, 1)
+        if endpoint != peer:
+            found[f"{endpoint} / {peer}"] = round(cell.rate / endpoints[peer].rate, 3)
+            found[f"{endpoint} / {peer} cpu"] = round(cell.cpu / endpoints[peer].cpu, 3)
     return found

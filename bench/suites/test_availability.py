@@ -124,13 +124,13 @@ def gaps_ms(cluster: Balanced, trouble: Callable[..., None]) -> list[float]:
     gaps, faults = [], Counter[str]()
     for _ in range(RUNS):
         primary, other, _ = cluster.settled()
-        door = other.pg if trouble is stop else cluster.fronts.primary
-        with writing(door, has_keys=cluster.name == OURS) as writer:
+        endpoint = other.pg if trouble is stop else cluster.fronts.primary
+        with writing(endpoint, has_keys=cluster.name == OURS) as writer:
             writer.wait_for(random.randrange(100))  # Anywhere between two checks or heartbeats.
             trouble(primary, other)
             writer.wait_for(AFTERWARDS)
         gaps.append(1_000 * writer.gap_s())
-        faults.update(writer.faults(door))
+        faults.update(writer.faults(endpoint))
         if trouble is not switch_over:
             primary.start()
     cluster.settled()

@@ -102,7 +102,7 @@ def fill(db: psycopg.Connection) -> None:
 
 @dataclass(frozen=True)
 class Taken:
-    """One door in one round; of a request, processor time of the servers and of the clients."""
+    """One endpoint in one round; of a request, processor time of the servers and of the clients."""
 
     ran: Ran
     servers_us: float

@@ -1,8 +1,8 @@
 """Statements of every kind on nodes at rest: how long does one client wait for one?
 
-The same three doors as in `test_sql_point.py`, each asked in turn, a statement at a time, after a
-drawn pause in which its nodes fall asleep: what waits for a timer shows here and under no load. The
-figures are the median and the 95th percentile, and the ratio of the latter to PostgreSQL's.
+The same three endpoints as in `test_sql_point.py`, each asked in turn, a statement at a time, after
+a drawn pause in which its nodes fall asleep: what waits for a timer shows here and under no load.
+The figures are the median and the 95th percentile, and the ratio of the latter to PostgreSQL's.
 """
 
 import random
@@ -26,7 +26,7 @@ PAUSE_S = 0.03
 ROWS = 2_000
 #: The bar that a kind should not be over: its 95th percentile beside PostgreSQL's.
 BAR = 10.0
-DOORS = ("postgres", "leader", "follower")
+ENDPOINTS = ("postgres", "leader", "follower")
 
 
 @dataclass(frozen=True)
@@ -99,10 +99,10 @@ def fill(db: psycopg.Connection) -> None:
 
 
 @pytest.fixture(scope="module")
-def doors(
+def endpoints(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[dict[str, psycopg.Connection]]:
-    """A connection to each door; PostgreSQL and each node of the cluster fsync every commit."""
+    """A connection to each endpoint; PostgreSQL and each node of the cluster fsync every commit."""
     assert has_postgres(), "PostgreSQL 15 is the peer: ci/setup installs it, and root starts it"
     directory = tmp_path_factory.mktemp("idle")
     with postgres(**DURABLE) as port, running_cluster(directory) as cluster:
@@ -135,35 +135,43 @@ def p95(waits: list[float]) -> float:
 
 @pytest.mark.timeout(1200)
 def test_wait_for_one_statement(
-    benchmark: BenchmarkFixture, doors: dict[str, psycopg.Connection]
+    benchmark: BenchmarkFixture, endpoints: dict[str, psycopg.Connection]
 ) -> None:
-    # The doors of one cluster write the same rows: each has numbers of its own.
+    # The endpoints of one cluster write the same rows: each has numbers of its own.
     spans = {"postgres": 0, "leader": 0, "follower": ROUNDS + WARM_UP}
     waits: dict[str, dict[str, list[float]]]
-    waits = {name: {door: [] for door in DOORS} for name in KINDS}
+    waits = {name: {endpoint: [] for endpoint in ENDPOINTS} for name in KINDS}
     rounds = iter(range(ROUNDS + WARM_UP))
 
     def one_round() -> None:
         n = next(rounds)
         for name, kind in KINDS.items():
-            for door in random.sample(DOORS, len(DOORS)):
-                waits[name][door].append(wait_for(doors[door], kind, spans[door] + n))
+            for endpoint in random.sample(ENDPOINTS, len(ENDPOINTS)):
+                waits[name][endpoint].append(
+                    wait_for(endpoints[endpoint], kind, spans[endpoint] + n)
+                )
 
     benchmark.pedantic(one_round, rounds=ROUNDS + WARM_UP, iterations=1)
 
-    print(f"\n{'p50 / p95 in ms':<20}" + "".join(f"{door:>18}" for door in DOORS) + "   p95 ratios")
+    print(
+        f"\n{'p50 / p95 in ms':<20}"
+        + "".join(f"{endpoint:>18}" for endpoint in ENDPOINTS)
+        + "   p95 ratios"
+    )
     over = []
-    for name, by_door in waits.items():
-        counted = {door: found[WARM_UP:] for door, found in by_door.items()}
-        mids = {door: statistics.median(found) * 1e3 for door, found in counted.items()}
-        tails = {door: p95(found) * 1e3 for door, found in counted.items()}
-        ratios = {door: tails[door] / tails["postgres"] for door in DOORS[1:]}
-        cells = "".join(f"{mids[door]:9.2f} /{tails[door]:7.2f}" for door in DOORS)
+    for name, by_endpoint in waits.items():
+        counted = {endpoint: found[WARM_UP:] for endpoint, found in by_endpoint.items()}
+        mids = {endpoint: statistics.median(found) * 1e3 for endpoint, found in counted.items()}
+        tails = {endpoint: p95(found) * 1e3 for endpoint, found in counted.items()}
+        ratios = {endpoint: tails[endpoint] / tails["postgres"] for endpoint in ENDPOINTS[1:]}
+        cells = "".join(f"{mids[endpoint]:9.2f} /{tails[endpoint]:7.2f}" for endpoint in ENDPOINTS)
         print(f"{name:<20}{cells}   " + "  ".join(f"{r:.1f}x" for r in ratios.values()))
-        benchmark.extra_info[name] = {door: [mids[door], tails[door]] for door in DOORS}
-        over += [f"{name} by the {door}: {r:.1f}x" for door, r in ratios.items() if r > BAR]
+        benchmark.extra_info[name] = {
+            endpoint: [mids[endpoint], tails[endpoint]] for endpoint in ENDPOINTS
+        }
+        over += [f"{name} by the {endpoint}: {r:.1f}x" for endpoint, r in ratios.items() if r > BAR]
     benchmark.extra_info["over the bar"] = over
     print(f"over {BAR:g}x: {', '.join(over) or 'none'}")
-    for db in doors.values():
+    for db in endpoints.values():
         left = db.execute("SELECT count(*) FROM idle WHERE k >= 1000000").fetchone()
         assert left == (0,), "the answer is checked outside the timing"

@@ -1,10 +1,10 @@
 """Statements by key, and of many rows, driven over prepared statements: how many a second?
 
-Four doors in one run, in a random order each round: PostgreSQL 15 (one copy), three nodes of
+Four endpoints in one run, in a random order each round: PostgreSQL 15 (one copy), three nodes of
 PhantomDB through the leader of the rows and through a follower (three copies), and one node alone.
 All fsync every commit. The figures are the ratios of medians to PostgreSQL's, of rates and of
-processor time a statement (of all processes of a door: rates of few clients on few cores depend on
-who wakes whom where).
+processor time a statement (of all processes of an endpoint: rates of few clients on few cores
+depend on who wakes whom where).
 
 `PHANTOMDB_BENCH_S` is how long a cell takes, 5 s if nothing is said; each rate is also taken with
 everything on one core.
@@ -19,8 +19,8 @@ from contextlib import nullcontext
 import psycopg
 import pytest
 from kit.cpu import one_core, used_s
-from kit.doors import PEER, Door, connect, one_door, peer_door, three_doors
-from kit.doors import measure as measure_doors
+from kit.endpoints import PEER, Endpoint, connect, one_endpoint, peer_endpoint, three_endpoints
+from kit.endpoints import measure as measure_endpoints
 from kit.pgbench import pgbench as run_pgbench
 from pytest_benchmark.fixture import BenchmarkFixture
 
@@ -32,21 +32,21 @@ RESULT_ROWS = 100_000
 
 
 @pytest.fixture(scope="module")
-def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Door]]:
-    """Give the doors, each with the same rows behind it."""
+def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Endpoint]]:
+    """Give the endpoints, each with the same rows behind it."""
     directory = tmp_path_factory.mktemp("point")
     with (
-        peer_door() as peer,
-        three_doors(directory / "three") as (leader, follower),
-        one_door(directory / "one") as alone,
+        peer_endpoint() as peer,
+        three_endpoints(directory / "three") as (leader, follower),
+        one_endpoint(directory / "one") as alone,
     ):
-        for door in (peer, leader, alone):
-            fill(door)
+        for endpoint in (peer, leader, alone):
+            fill(endpoint)
         yield {PEER: peer, "leader": leader, "follower": follower, "one node": alone}
 
 
-def fill(door: Door) -> None:
-    with connect(door) as db:
+def fill(endpoint: Endpoint) -> None:
+    with connect(endpoint) as db:
         db.execute("CREATE TABLE accounts (aid int4 PRIMARY KEY, abalance int4, filler text)")
         db.execute(
             "CREATE TABLE history (high int4, low int4, delta int4, PRIMARY KEY (high, low))"
@@ -61,35 +61,35 @@ def fill(door: Door) -> None:
             db.execute(f"INSERT INTO result VALUES {rows}")
 
 
-def pgbench(door: Door, script: str, clients: int) -> tuple[float, float]:
+def pgbench(endpoint: Endpoint, script: str, clients: int) -> tuple[float, float]:
     """Return statements a second and microseconds of CPU of each."""
-    before = used_s(door.pids)
-    ran = run_pgbench(door.port, script, clients=clients, seconds=SECONDS)
-    return ran.rate, (used_s(door.pids) - before) / ran.count * 1e6
+    before = used_s(endpoint.pids)
+    ran = run_pgbench(endpoint.port, script, clients=clients, seconds=SECONDS)
+    return ran.rate, (used_s(endpoint.pids) - before) / ran.count * 1e6
 
 
-def loop(door: Door, run: Callable[[psycopg.Connection, int], None]) -> tuple[float, float]:
+def loop(endpoint: Endpoint, run: Callable[[psycopg.Connection, int], None]) -> tuple[float, float]:
     """Run something again and again on one connection: times a second, CPU of each."""
-    with connect(door) as db:
+    with connect(endpoint) as db:
         run(db, 0)
-        before, start, count = used_s(door.pids), time.perf_counter(), 0
+        before, start, count = used_s(endpoint.pids), time.perf_counter(), 0
         while time.perf_counter() - start < SECONDS:
             count += 1
             run(db, count)
         rate = count / (time.perf_counter() - start)
-        return rate, (used_s(door.pids) - before) / count * 1e6
+        return rate, (used_s(endpoint.pids) - before) / count * 1e6
 
 
 def measure(
     benchmark: BenchmarkFixture,
-    doors: dict[str, Door],
+    endpoints: dict[str, Endpoint],
     what: str,
-    take: Callable[[Door], tuple[float, float]],
+    take: Callable[[Endpoint], tuple[float, float]],
 ) -> None:
-    """Measure all doors, and look whether they still have what they had."""
-    measure_doors(benchmark, doors, what, take)
-    for name, door in doors.items():
-        with connect(door) as db:
+    """Measure all endpoints, and look whether they still have what they had."""
+    measure_endpoints(benchmark, endpoints, what, take)
+    for name, endpoint in endpoints.items():
+        with connect(endpoint) as db:
             counted = db.execute("SELECT count(*) FROM accounts").fetchone()
             assert counted == (ACCOUNTS,), f"{name}: the answer is checked outside the timing"
 
@@ -99,29 +99,45 @@ def measure(
 @pytest.mark.parametrize("clients", [1, 8, 64])
 @pytest.mark.parametrize("script", ["point_select", "point_update", "point_insert"])
 def test_statements_a_second(
-    benchmark: BenchmarkFixture, doors: dict[str, Door], script: str, clients: int, cores: str
+    benchmark: BenchmarkFixture,
+    endpoints: dict[str, Endpoint],
+    script: str,
+    clients: int,
+    cores: str,
 ) -> None:
-    pids = [pid for door in doors.values() for pid in door.pids]
+    pids = [pid for endpoint in endpoints.values() for pid in endpoint.pids]
     with one_core(pids) if cores == "one core" else nullcontext():
         what = f"{script.removeprefix('point_')} c{clients}, {cores}"
-        measure(benchmark, doors, what, lambda door: pgbench(door, script, clients))
+        measure(benchmark, endpoints, what, lambda endpoint: pgbench(endpoint, script, clients))
 
 
 @pytest.mark.timeout(900)
-def test_an_insert_of_a_thousand_rows(benchmark: BenchmarkFixture, doors: dict[str, Door]) -> None:
+def test_an_insert_of_a_thousand_rows(
+    benchmark: BenchmarkFixture, endpoints: dict[str, Endpoint]
+) -> None:
     def insert(db: psycopg.Connection, _: int) -> None:
         first = random.randrange(1 << 62)
         rows = ", ".join(f"({first + k}, {k}, 'row {k}')" for k in range(BULK_ROWS))
         assert db.execute(f"INSERT INTO bulk VALUES {rows}").rowcount == BULK_ROWS
 
-    measure(benchmark, doors, f"insert of {BULK_ROWS:,} rows", lambda door: loop(door, insert))
+    measure(
+        benchmark,
+        endpoints,
+        f"insert of {BULK_ROWS:,} rows",
+        lambda endpoint: loop(endpoint, insert),
+    )
 
 
 @pytest.mark.timeout(900)
-def test_a_full_result(benchmark: BenchmarkFixture, doors: dict[str, Door]) -> None:
+def test_a_full_result(benchmark: BenchmarkFixture, endpoints: dict[str, Endpoint]) -> None:
     def select(db: psycopg.Connection, _: int) -> None:
         # The rows are counted where they come in: the client's own time is in both.
         found = db.pgconn.exec_(b"SELECT k, v, t FROM result")
         assert found.ntuples == RESULT_ROWS, found.error_message
 
-    measure(benchmark, doors, f"result of {RESULT_ROWS:,} rows", lambda door: loop(door, select))
+    measure(
+        benchmark,
+        endpoints,
+        f"result of {RESULT_ROWS:,} rows",
+        lambda endpoint: loop(endpoint, select),
+    )

@@ -1,9 +1,9 @@
 """Many rows at once: how long do a COPY, aggregates, joins and sorts take beside PostgreSQL?
 
 The rows are the 336,776 flights of 2013 and the planes and airlines that flew them (nycflights13).
-Two doors in one run, in a random order each round: PostgreSQL 15 with one copy, and the leader of
-three nodes. Both fsync every commit, both have been asked for each answer before, and give the same
-one. The figures are medians of milliseconds, and their ratio to PostgreSQL's.
+Two endpoints in one run, in a random order each round: PostgreSQL 15 with one copy, and the leader
+of three nodes. Both fsync every commit, both have been asked for each answer before, and give the
+same one. The figures are medians of milliseconds, and their ratio to PostgreSQL's.
 """
 
 import csv
@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 import psycopg
 import pytest
-from kit.doors import PEER, Door, connect, peer_door, three_doors
+from kit.endpoints import PEER, Endpoint, connect, peer_endpoint, three_endpoints
 from kit.table import times_figures, times_row
 from pytest_benchmark.fixture import BenchmarkFixture
 
@@ -72,17 +72,17 @@ def compare(benchmark: BenchmarkFixture, what: str, times_ms: dict[str, list[flo
 
 
 @pytest.fixture(scope="module")
-def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Door]]:
-    """Give the doors, each with all tables but flights filled."""
+def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Endpoint]]:
+    """Give the endpoints, each with all tables but flights filled."""
     # What PostgreSQL does for its users by default, and the oracle of the tests does not.
     peer_settings = {"autovacuum": "on", "shared_buffers": "256MB"}
     with (
-        peer_door(**peer_settings) as peer,
-        three_doors(tmp_path_factory.mktemp("scans")) as (leader, _),
+        peer_endpoint(**peer_settings) as peer,
+        three_endpoints(tmp_path_factory.mktemp("scans")) as (leader, _),
     ):
         found = {PEER: peer, "three nodes": leader}
-        for door in found.values():
-            with connect(door) as db:
+        for endpoint in found.values():
+            with connect(endpoint) as db:
                 for table in flights.TABLES:
                     db.execute(table.create())
                 for table in (flights.PLANES, flights.AIRLINES):
@@ -91,17 +91,17 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Door]]
 
 
 @pytest.fixture(scope="module")
-def copy_times(doors: dict[str, Door]) -> dict[str, list[float]]:
+def copy_times(endpoints: dict[str, Endpoint]) -> dict[str, list[float]]:
     """Fill flights, more than once, and return how long that took, in milliseconds."""
     rows = rows_of(flights.FLIGHTS)
-    times: dict[str, list[float]] = {name: [] for name in doors}
+    times: dict[str, list[float]] = {name: [] for name in endpoints}
     for _ in range(COPIES):
-        for name in random.sample(list(doors), len(doors)):
-            with connect(doors[name]) as db:
+        for name in random.sample(list(endpoints), len(endpoints)):
+            with connect(endpoints[name]) as db:
                 db.execute("TRUNCATE flights")
                 times[name].append(copy(db, flights.FLIGHTS, rows) * 1e3)
-    for door in doors.values():
-        with connect(door) as db:
+    for endpoint in endpoints.values():
+        with connect(endpoint) as db:
             db.execute("VACUUM ANALYZE")
     return times
 
@@ -115,10 +115,10 @@ def test_copy(benchmark: BenchmarkFixture, copy_times: dict[str, list[float]]) -
 @pytest.mark.timeout(900)
 @pytest.mark.usefixtures("copy_times")
 @pytest.mark.parametrize("what", QUERIES)
-def test_a_query(benchmark: BenchmarkFixture, doors: dict[str, Door], what: str) -> None:
-    times: dict[str, list[float]] = {name: [] for name in doors}
+def test_a_query(benchmark: BenchmarkFixture, endpoints: dict[str, Endpoint], what: str) -> None:
+    times: dict[str, list[float]] = {name: [] for name in endpoints}
     answers: dict[str, list[tuple[object, ...]]] = {}
-    connections = {name: connect(door) for name, door in doors.items()}
+    connections = {name: connect(endpoint) for name, endpoint in endpoints.items()}
 
     def ask(name: str) -> float:
         before = time.perf_counter()
@@ -126,10 +126,10 @@ def test_a_query(benchmark: BenchmarkFixture, doors: dict[str, Door], what: str)
         return (time.perf_counter() - before) * 1e3
 
     def one_round() -> None:
-        for name in random.sample(list(doors), len(doors)):
+        for name in random.sample(list(endpoints), len(endpoints)):
             times[name].append(ask(name))
 
-    for name in doors:
+    for name in endpoints:
         ask(name)
     assert sorted(answers["three nodes"]) == sorted(answers[PEER])
     benchmark.pedantic(one_round, rounds=ROUNDS, iterations=1)

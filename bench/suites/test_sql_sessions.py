@@ -41,7 +41,7 @@ FAIR, KIB_EACH, PERCENT = 20.0, 24.0, 1.0
 
 
 @dataclass(frozen=True)
-class Door:
+class Endpoint:
     """Where statements go, and the cluster behind it."""
 
     node: NodeProcess
@@ -59,7 +59,7 @@ def fill(node: NodeProcess) -> None:
 
 
 @pytest.fixture(scope="module")
-def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Door]]:
+def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Endpoint]]:
     directory = tmp_path_factory.mktemp("busy")
     with (
         running_cluster(directory / "one", nodes=1) as one,
@@ -70,9 +70,9 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Door]]
         fill(one.nodes[0])
         fill(leader)
         yield {
-            "one node": Door(one.nodes[0], one),
-            "leader": Door(leader, three),
-            "follower": Door(follower, three),
+            "one node": Endpoint(one.nodes[0], one),
+            "leader": Endpoint(leader, three),
+            "follower": Endpoint(follower, three),
         }
 
 
@@ -86,12 +86,12 @@ def reigns(cluster: Cluster) -> list[tuple[int, int]]:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("door", ["one node", "leader", "follower"])
+@pytest.mark.parametrize("endpoint", ["one node", "leader", "follower"])
 @pytest.mark.parametrize("script", ["point_select", "point_update"])
 def test_busy_sessions(
-    benchmark: BenchmarkFixture, doors: dict[str, Door], script: str, door: str
+    benchmark: BenchmarkFixture, endpoints: dict[str, Endpoint], script: str, endpoint: str
 ) -> None:
-    node, cluster = doors[door].node, doors[door].cluster
+    node, cluster = endpoints[endpoint].node, endpoints[endpoint].cluster
     before = reigns(cluster)
     found: list[tuple[float, float, float]] = []
 
@@ -105,7 +105,7 @@ def test_busy_sessions(
     assert reigns(cluster) == before, "heartbeats go on"
     ratio, p50_ms, rate = sorted(found)[ROUNDS // 2]
     said = f"p50 {p50_ms:.1f} ms, p99 {ratio * p50_ms:.1f} ms, {ratio:.1f}x (bar {FAIR:g}x)"
-    print(f"\n{script} c{BUSY}, {door}: {rate:,.0f}/s, {said}; worst {max(found)[0]:.1f}x")
+    print(f"\n{script} c{BUSY}, {endpoint}: {rate:,.0f}/s, {said}; worst {max(found)[0]:.1f}x")
     benchmark.extra_info |= {"rate": rate, "p50 ms": p50_ms, "p99 / p50": ratio}
 
 

@@ -1,10 +1,10 @@
 """pgbench's own workloads at scale 10: TPC-B's transactions, updates alone, and selects.
 
-Three doors in one run, in a random order each round: PostgreSQL 15 with one copy, and three nodes
-through the leader of the rows and through a follower. All fsync every commit. The figures are the
-medians of transactions a second with their ratio to PostgreSQL's, and processor time a transaction.
-Afterwards the sums of all balances must agree, as they do only if no transaction was lost or ran
-twice.
+Three endpoints in one run, in a random order each round: PostgreSQL 15 with one copy, and three
+nodes through the leader of the rows and through a follower. All fsync every commit. The figures are
+the medians of transactions a second with their ratio to PostgreSQL's, and processor time a
+transaction. Afterwards the sums of all balances must agree, as they do only if no transaction was
+lost or ran twice.
 
 `PHANTOMDB_BENCH_S` is how long a cell takes, 5 s if nothing is said.
 """
@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 import pytest
 from kit.cpu import used_s
-from kit.doors import PEER, Door, connect, measure, peer_door, three_doors
+from kit.endpoints import PEER, Endpoint, connect, measure, peer_endpoint, three_endpoints
 from kit.pgbench import builtin
 from pytest_benchmark.fixture import BenchmarkFixture
 
@@ -29,13 +29,22 @@ SUMS = """
 
 
 @pytest.fixture(scope="module")
-def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Door]]:
+def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Endpoint]]:
     with (
-        peer_door(shared_buffers="256MB", autovacuum="on") as peer,
-        three_doors(tmp_path_factory.mktemp("transactions")) as (leader, follower),
+        peer_endpoint(shared_buffers="256MB", autovacuum="on") as peer,
+        three_endpoints(tmp_path_factory.mktemp("transactions")) as (leader, follower),
     ):
-        for door in (peer, leader):
-            command = ["pgbench", "-h", "127.0.0.1", "-p", str(door.port), "-U", "postgres", "-q"]
+        for endpoint in (peer, leader):
+            command = [
+                "pgbench",
+                "-h",
+                "127.0.0.1",
+                "-p",
+                str(endpoint.port),
+                "-U",
+                "postgres",
+                "-q",
+            ]
             subprocess.run(
                 [*command, "-i", "-s", str(SCALE), "postgres"], check=True, capture_output=True
             )
@@ -47,16 +56,20 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Door]]
 @pytest.mark.parametrize("clients", [1, 8])
 @pytest.mark.parametrize("workload", ["select-only", "simple-update", "tpcb-like"])
 def test_transactions_a_second(
-    benchmark: BenchmarkFixture, doors: dict[str, Door], workload: str, clients: int, protocol: str
+    benchmark: BenchmarkFixture,
+    endpoints: dict[str, Endpoint],
+    workload: str,
+    clients: int,
+    protocol: str,
 ) -> None:
-    def take(door: Door) -> tuple[float, float]:
-        before = used_s(door.pids)
-        ran = builtin(door.port, workload, clients=clients, seconds=SECONDS, protocol=protocol)
-        return ran.rate, (used_s(door.pids) - before) / ran.count * 1e6
+    def take(endpoint: Endpoint) -> tuple[float, float]:
+        before = used_s(endpoint.pids)
+        ran = builtin(endpoint.port, workload, clients=clients, seconds=SECONDS, protocol=protocol)
+        return ran.rate, (used_s(endpoint.pids) - before) / ran.count * 1e6
 
-    measure(benchmark, doors, f"{workload} c{clients}, {protocol}", take)
-    for name, door in doors.items():
-        with connect(door) as db:
+    measure(benchmark, endpoints, f"{workload} c{clients}, {protocol}", take)
+    for name, endpoint in endpoints.items():
+        with connect(endpoint) as db:
             found = db.execute(SUMS).fetchone()
             # Of updates alone tellers and branches know nothing.
             assert found is not None

@@ -73,18 +73,18 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class Slots:
-    """Connections that each door holds at once; who comes beyond it waits outside."""
+    """Connections that each listener holds at once; who comes beyond it waits outside."""
 
     pg: int
     peer: int
     admin: int
 
-    #: The fewest descriptors that a node runs with: a cluster of three needs a few at each door.
+    #: The fewest file descriptors that a node can run with.
     DESCRIPTORS_MIN: ClassVar[int] = 64
     #: What the engine's files take at most: 256 GiB of tables of 64 MiB.
     _FILES_MAX: ClassVar[int] = 4_096
-    #: What no door but that of the clients has a use for.
-    _SMALL_DOOR_MAX: ClassVar[int] = 1_024
+    #: What no listener but that of the clients has a use for.
+    _SMALL_LISTENER_MAX: ClassVar[int] = 1_024
     #: Clients that can be told at once that there is no room.
     _TURNED_AWAY_MAX: ClassVar[int] = 256
 
@@ -95,7 +95,7 @@ class Slots:
         Else whoever opens enough connections ends the node, which cannot make its next file.
         """
         connections = descriptors - min(descriptors // 2, cls._FILES_MAX)
-        small = min(connections // 4, cls._SMALL_DOOR_MAX)
+        small = min(connections // 4, cls._SMALL_LISTENER_MAX)
         return cls(pg=connections - 2 * small, peer=small, admin=small)
 
     def sessions(self, limits: Limits) -> int:
@@ -122,7 +122,7 @@ class NodeSettings:
     tags: tuple[tuple[str, str], ...] = ()
     #: A directory for a socket of the file system, or none.
     listen_unix: str | None = None
-    #: What others are told in place of the first address that a door listens on, or none.
+    #: What others are told in place of the first address that a listener listens on, or none.
     advertise_pg: Address | None = None
     advertise_peer: Address | None = None
     advertise_admin: Address | None = None

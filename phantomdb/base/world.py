@@ -88,7 +88,7 @@ class Random(Protocol):
         ...
 
 
-class Door(Protocol):
+class Listener(Protocol):
     """A listening socket that nobody serves yet."""
 
     @property
@@ -113,11 +113,11 @@ class Door(Protocol):
 class Network(Protocol):
     """What connects nodes and clients."""
 
-    def bind(self, address: Address) -> Door:
+    def bind(self, address: Address) -> Listener:
         """Listen for another to accept; raises `OSError` if the address is in use or not ours."""
         ...
 
-    def bind_path(self, path: Path) -> Door:
+    def bind_path(self, path: Path) -> Listener:
         """Listen at a path that this user alone may open, removing what a dead process left.
 
         Raises `OSError`, with EADDRINUSE if a living process has it.

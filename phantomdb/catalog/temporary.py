@@ -1,7 +1,7 @@
 """The schema of a session's temporary tables: made with the first of them, emptied by DISCARD.
 
 It is a schema like others, which no other session looks into. It goes when its session has ended:
-`phantomdb/cluster/leftovers.py`.
+`phantomdb/cluster/orphaned_schemas.py`.
 """
 
 from collections.abc import Sequence

@@ -72,15 +72,17 @@ def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_col
 
 def _watch(first: Address, timeout_s: float, output: TerminalOutput, *, as_json: bool) -> None:
     """Show it for ever. Who watches a failover wants to see it: another member is asked then."""
-    doors = deque([first])
+    addresses = deque([first])
     while True:
         try:
-            cluster = view.look(doors[0], timeout_s)
+            cluster = view.look(addresses[0], timeout_s)
         except PhantomError as error:
             output.fail(PhantomError(error.message))
-            doors.rotate(-1)
+            addresses.rotate(-1)
         else:
-            doors += [it.admin for it in cluster.members if it.api_url and it.admin not in doors]
+            addresses += [
+                it.admin for it in cluster.members if it.api_url and it.admin not in addresses
+            ]
             if not as_json:
                 click.clear()
             _tell(cluster, output, as_json=as_json)

@@ -1,4 +1,4 @@
-"""Requests to a node's admin door, with a login.
+"""Requests to a node's admin API, with a login.
 
 - A password or a token leaves this machine only encrypted.
 - An act that was sent and not answered has an unknown outcome, and is called so.
@@ -28,7 +28,10 @@ class Absent(PhantomError):
 
 @dataclass(frozen=True, slots=True)
 class Admin:
-    """A door, and who one is there; `certs` has ca.crt, and perhaps client.crt and client.key."""
+    """An admin address and its credentials.
+
+    `certs` is a directory with ca.crt, and optionally client.crt and client.key.
+    """
 
     address: Address
     timeout_s: float = TIMEOUT_S

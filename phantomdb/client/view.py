@@ -1,4 +1,4 @@
-"""What a cluster says of itself: `/cluster` of a node's admin door, read and judged.
+"""What a cluster says of itself: `/cluster` of a node's admin API, read and judged.
 
 A node knows all replicas of the groups that it leads and only its own of others, so the whole is
 put together from the leaders' answers. An answer comes from another process, maybe of another
@@ -21,7 +21,7 @@ class Unreachable(PhantomError, sqlstate="08001"):
 
 
 class NotANode(Unreachable):
-    """Somebody answers there, but not as the admin door of a node."""
+    """Somebody answers there, but not as the admin API of a node."""
 
 
 class NoSuchGroup(PhantomError):
@@ -48,14 +48,14 @@ class Member:
     #: How old what it has may be, and bytes that it has applied, if it has told.
     lag_ms: int | None = None
     position: int | None = None
-    #: The port of its readers' door; 0 without one.
+    #: The port of its readers' listener; 0 without one.
     read_port: int = 0
     version: str = ""
     tags: dict[str, object] = field(default_factory=dict)
 
     @property
     def admin(self) -> Address:
-        """Its admin door; raises `ValueError` if it has not told where that is."""
+        """Its admin API; raises `ValueError` if it has not told where that is."""
         return _address(self.api_url)
 
     def trouble(self) -> str:

@@ -45,4 +45,4 @@ class Control:
             case DiskReport() as report:
                 self._disks.heard(peer, report)
             case _:
-                pass  # Of formation or of a handshake: it has its own door.
+                pass  # Of formation or of a handshake: it has its own listener.

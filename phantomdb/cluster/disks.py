@@ -27,7 +27,7 @@ class Disks:
         """Take the core's news of its own disk."""
         self._is_short = disk.room != "enough"
 
-    def has_room(self) -> bool:
+    def has_free_space(self) -> bool:
         """Whether this node's own disk is above its reserve."""
         return not self._is_short
 
@@ -38,7 +38,7 @@ class Disks:
 
     def is_fit(self) -> bool:
         """Whether this node's disk lets it lead: it has room, and answers."""
-        return self.has_room() and not self.stalled_s()
+        return self.has_free_space() and not self.stalled_s()
 
     def heard(self, node: int, report: DiskReport) -> None:
         """Take another node's report."""

@@ -1,4 +1,4 @@
-"""The peer door: the first message of a connection says what it is for.
+"""The peer listener: the first message of a connection says what it is for.
 
 A question of formation is answered in every life of a node: before it is formed with what it is,
 afterwards with its formation, so that a member which missed it learns of it. Streams of peer links

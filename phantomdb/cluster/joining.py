@@ -45,7 +45,7 @@ class Joining:
         self._ask = ask
         self._formation: Formation | None = None
         #: The message that founded the cluster, once the directory is open.
-        self._charter = b""
+        self._bootstrap_record = b""
 
     @property
     def missing(self) -> dict[str, str]:
@@ -59,7 +59,7 @@ class Joining:
         except NotFormed:
             await self._form(own)
             node = self._open_core()
-        self._charter = node.charter
+        self._bootstrap_record = node.charter
         return node
 
     def answer(self, message: Message) -> Message:
@@ -67,7 +67,7 @@ class Joining:
         if self._formation is not None:
             return self._formation.answer(message)
         # Formed in an earlier life, or not known yet: then the other asks again.
-        form = messages.decode(self._charter) if self._charter else None
+        form = messages.decode(self._bootstrap_record) if self._bootstrap_record else None
         if not isinstance(form, Form):
             raise MalformedMessage(f"{type(message).__name__} before this node is open")
         return answer_as_member(form, message)
@@ -81,8 +81,8 @@ class Joining:
         def accept(form: Form) -> None:
             number = next(m.node for m in form.listed() if m.uuid == uuid)
             listed = [(m.node, m.name, m.peer) for m in form.listed()]
-            charter = messages.encode(form)
-            Node.form(directory, cluster_of(form), number, listed, charter=charter)
+            record = messages.encode(form)
+            Node.form(directory, cluster_of(form), number, listed, charter=record)
             logger.info("formed cluster %016x as node %d", cluster_of(form), number)
 
         self._formation = Formation(own, members, self._random, accept, self._ask)

@@ -228,9 +228,9 @@ class Links:
         Nodes come back elsewhere. Who has moved tells whom it dials; where all have moved, the list
         that this node was started with may name where they are now.
         """
-        charter = {n: Address.parse(text) for n, (_, text) in self._node.members.items()}
-        newest = [self._peers[number].told, self._where.in_rows(number), charter[number]]
-        others = {self._where.own, *(charter[n] for n in charter if n != number)}
+        at_formation = {n: Address.parse(text) for n, (_, text) in self._node.members.items()}
+        newest = [self._peers[number].told, self._where.in_rows(number), at_formation[number]]
+        others = {self._where.own, *(at_formation[n] for n in at_formation if n != number)}
         others |= {
             peer.told for n, peer in self._peers.items() if n != number and peer.told is not None
         }

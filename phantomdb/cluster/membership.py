@@ -1,7 +1,7 @@
-"""Which nodes the cluster has, and where their doors are.
+"""The cluster's members and their addresses.
 
-The formation names its members and where peers find them. All else is in the rows of the system
-group: each node writes its own when it starts, for its doors may have moved, and reads the others'.
+The formation names the members and their first peer addresses. Current addresses are rows of the
+system group: each node writes its own at startup, since it may have moved, and reads the others'.
 """
 
 from collections.abc import Mapping
@@ -52,11 +52,11 @@ class Membership:
 
     @property
     def is_complete(self) -> bool:
-        """Whether every node has told where its doors are."""
+        """Whether every node has told where its listeners are."""
         return all(member.pg for member in self._members.values())
 
     def peer_address(self, number: int) -> Address | None:
-        """Return where a node's peer door is, as far as is known here."""
+        """Return where a node's peer listener is, as far as is known here."""
         try:
             return Address.parse(self._members[number].peer)
         except ValueError:

@@ -1,17 +1,17 @@
 """Where each event goes: to whom it concerns, and to the log.
 
-Until the node's core is open, there are only those of doors.
+Until the node's core is open, there are only those of listeners.
 """
 
 import logging
 
-from phantomdb.cluster.availability.chronicle import Chronicle
+from phantomdb.cluster.availability.event_history import EventHistory
 from phantomdb.cluster.availability.roster import Roster
 from phantomdb.cluster.control import Control
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.greetings import Greetings
-from phantomdb.cluster.leftovers import Leftovers
 from phantomdb.cluster.links import Links
+from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.consensus.elections import ElectionController
 from phantomdb.core.events import (
     AcceptFailed,
@@ -39,25 +39,25 @@ from phantomdb.core.events import (
     SupportWithdrawn,
     TablesLeft,
 )
-from phantomdb.node.doors.listening import Doors
+from phantomdb.node.listeners.listening import Listeners
 from phantomdb.node.logs.clocks import ClockLog
 from phantomdb.node.logs.disks import DiskLog
 from phantomdb.node.logs.statements import log_left_out, log_slow
 from phantomdb.node.stopping import Stopping
-from phantomdb.serve.admin.door import AdminDoor
+from phantomdb.serve.admin.dispatch import AdminApi
 from phantomdb.session.decisions import Decisions
 
 logger = logging.getLogger(__name__)
 
 
-class DoorEvents:
-    """Takes what the doors tell, in every life of a node."""
+class ListenerEvents:
+    """Takes what the listeners tell, in every life of a node."""
 
     def __init__(
-        self, doors: Doors, greetings: Greetings, stopping: Stopping, admin: AdminDoor
+        self, listeners: Listeners, greetings: Greetings, stopping: Stopping, admin: AdminApi
     ) -> None:
         self._admin = admin
-        self._doors = doors
+        self._listeners = listeners
         self._greetings = greetings
         self._stopping = stopping
 
@@ -69,7 +69,7 @@ class DoorEvents:
             case HttpRequest():
                 self._admin.asked(event)
             case DoorFull() | AcceptFailed():
-                self._doors.tell(event)
+                self._listeners.tell(event)
             case Distrusted(address, dialled, why):
                 whence = "to" if dialled else "from"
                 logger.warning("a link %s %s has come to nothing: %s", whence, address, why)
@@ -86,26 +86,26 @@ class Events:
 
     def __init__(
         self,
-        doors: DoorEvents,
+        listeners: ListenerEvents,
         links: Links,
         decisions: Decisions,
         elections: ElectionController,
         control: Control,
         *,
-        leftovers: Leftovers,
+        orphaned_schemas: OrphanedSchemas,
         disks: Disks,
         disk_log: DiskLog,
         roster: Roster,
-        chronicle: Chronicle,
+        event_history: EventHistory,
     ) -> None:
         self._roster = roster
-        self._chronicle = chronicle
-        self._doors = doors
+        self._event_history = event_history
+        self._listeners = listeners
         self._links = links
         self._decisions = decisions
         self._elections = elections
         self._control = control
-        self._leftovers = leftovers
+        self._orphaned_schemas = orphaned_schemas
         self._disks = disks
         self._disk_log = disk_log
         self._clock_log = ClockLog()
@@ -130,7 +130,7 @@ class Events:
             case ClockChanged():
                 self._clock_log.changed(event)
             case TablesLeft():
-                self._leftovers.has_more()
+                self._orphaned_schemas.has_more()
             case SlowStatement():
                 log_slow(event)
             case SlowStatementsLeftOut(count):
@@ -146,10 +146,10 @@ class Events:
                 )
             case BecameLeader(group, term):
                 logger.info("became_leader %s", [group, term])
-                self._chronicle.look()
+                self._event_history.look()
             case LostLeadership(group, term, why):
                 logger.info("lost_leadership %s", [group, term, why])
             case MemberTooFarBehind(group, node, first):
                 logger.info("member_too_far_behind %s", [group, node, first])
             case _:
-                self._doors.take(event)
+                self._listeners.take(event)

@@ -1,4 +1,4 @@
-"""What the admin door tells of this node and its cluster."""
+"""What the admin API tells of this node and its cluster."""
 
 import json
 from collections.abc import Callable, Mapping

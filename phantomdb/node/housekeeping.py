@@ -1,6 +1,6 @@
-"""What a node looks after while nobody asks: its own row, others' doors, what sessions have left.
+"""A node's background tasks: publishing addresses, and dropping orphaned temporary schemas.
 
-What fails is said once, and again when it fails otherwise; it is tried again in any case.
+A failed task is retried. Each distinct failure is logged once.
 """
 
 import logging
@@ -9,14 +9,14 @@ from collections.abc import Awaitable, Callable
 import trio
 
 from phantomdb.base.errors import PhantomError
-from phantomdb.cluster.leftovers import Leftovers
 from phantomdb.cluster.membership import Membership
+from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 
 logger = logging.getLogger(__name__)
 
 #: Between two looks at what other nodes say of themselves, in seconds.
 HOUSEKEEPING_S = 5.0
-#: The same while some node has not said where its doors are, in seconds.
+#: The same while some node has not said where its listeners are, in seconds.
 ACQUAINT_S = 0.5
 #: Before it is tried again to write this node's own row, in seconds.
 ANNOUNCE_AGAIN_S = 1.0
@@ -27,29 +27,29 @@ KEEP_S = 0.5
 class Housekeeper:
     """Keeps one node's house."""
 
-    def __init__(self, membership: Membership, leftovers: Leftovers) -> None:
+    def __init__(self, membership: Membership, orphaned_schemas: OrphanedSchemas) -> None:
         self._membership = membership
-        self._leftovers = leftovers
+        self._orphaned_schemas = orphaned_schemas
         #: What failed last, by what was tried.
         self._trouble: dict[str, str] = {}
 
     async def announce(self) -> None:
-        """Write this node's own row: where its doors are."""
-        await self.see_to("tell where this node's doors are", self._membership.announce)
+        """Write this node's own row: where its listeners are."""
+        await self.see_to("tell where this node's listeners are", self._membership.announce)
 
     async def run(self) -> None:
         """Learn of others, for ever."""
         while True:
-            await self._tried("learn where other nodes' doors are", self._membership.learn)
+            await self._tried("learn where other nodes' listeners are", self._membership.learn)
             is_complete = self._membership.is_complete
             await trio.sleep(HOUSEKEEPING_S if is_complete else ACQUAINT_S)
 
     async def clear(self) -> None:
         """Drop the temporary tables of sessions that have ended, for ever."""
         while True:
-            await self._tried("drop what sessions have left", self._leftovers.drop)
+            await self._tried("drop what sessions have left", self._orphaned_schemas.drop)
             with trio.move_on_after(HOUSEKEEPING_S):
-                await self._leftovers.wait()
+                await self._orphaned_schemas.wait()
 
     async def keep(self, what: str, act: Callable[[], Awaitable[None]]) -> None:
         """Do something that mostly finds nothing to do, again and again."""

@@ -1,8 +1,8 @@
-"""From settings to a serving node, and from a signal to its end.
+"""Starts a node from its settings, runs it, and stops it on a signal.
 
-Order: the reactor with the peer door (formation needs it) and the admin door, formation or the
-directory's own, the core, the links, leaders, the clients' doors, the ready line. All doors listen
-from the beginning, so that a port in use is told before anything is touched.
+The order is: the reactor with the peer and admin listeners, cluster formation, the core, the links,
+the leaders, the client listeners, and the ready line. All sockets are bound first, so that a port
+in use is reported before the data directory is touched.
 """
 
 import json
@@ -23,15 +23,15 @@ from phantomdb.cluster.joining import Joining
 from phantomdb.cluster.membership import Member
 from phantomdb.cluster.reports import REPORT_S
 from phantomdb.core import Node, Reactor
-from phantomdb.node.doors.addresses import advertised, check_reachable
-from phantomdb.node.doors.certificates import Certificates
-from phantomdb.node.doors.listening import Doors, check_descriptors
-from phantomdb.node.events import DoorEvents
+from phantomdb.node.events import ListenerEvents
 from phantomdb.node.health import NodeHealth, Starting
+from phantomdb.node.listeners.addresses import advertised, check_reachable
+from phantomdb.node.listeners.certificates import Certificates
+from phantomdb.node.listeners.listening import Listeners, check_descriptors
 from phantomdb.node.parts import Parts
 from phantomdb.node.stopping import Stopping
 from phantomdb.serve.admin.calls import Services
-from phantomdb.serve.admin.door import AdminDoor
+from phantomdb.serve.admin.dispatch import AdminApi
 
 logger = logging.getLogger(__name__)
 
@@ -76,27 +76,27 @@ class Launcher:
         check_reachable(settings)
         check_descriptors(self._descriptors)
         self._certificates = Certificates(settings)
-        doors = Doors.open(settings, self._world)
+        listeners = Listeners.open(settings, self._world)
         try:
-            await self._run(doors, say_ready)
+            await self._run(listeners, say_ready)
         finally:
-            doors.close()
+            listeners.close()
 
-    async def _run(self, doors: Doors, say_ready: Callable[[str], None]) -> None:
+    async def _run(self, listeners: Listeners, say_ready: Callable[[str], None]) -> None:
         reactor = self._reactor = Reactor.start(
             self._world,
             self._settings.limits,
             self._slots,
             self._certificates.security,
-            doors=[[door.detach() for door in kind] for kind in doors.by_kind],
+            doors=[[listener.detach() for listener in kind] for kind in listeners.by_kind],
         )
         try:
             with self._world.on_terminate() as terminated, self._world.on_request() as asked:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._stop_on, terminated, reactor, nursery.cancel_scope)
-                    nursery.start_soon(self._heed, asked)
+                    nursery.start_soon(self._on_requests, asked)
                     nursery.start_soon(self._certificates.watch, reactor)
-                    await self._start(nursery, doors, reactor, say_ready)
+                    await self._start(nursery, listeners, reactor, say_ready)
         finally:
             reactor.stop(self._stopping.patience_s())
             if self._node is not None:
@@ -105,12 +105,12 @@ class Launcher:
     async def _start(
         self,
         nursery: trio.Nursery,
-        doors: Doors,
+        listeners: Listeners,
         reactor: Reactor,
         say_ready: Callable[[str], None],
     ) -> None:
         settings, world = self._settings, self._world
-        own = self._own(doors)
+        own = self._own(listeners)
         dialler = Dialler(reactor, world.network)
         joining = self._joining = Joining(
             settings, world.random, lambda: self._open_core(reactor), dialler.ask
@@ -119,9 +119,9 @@ class Launcher:
             own.name, own.pg, own.admin, settings.network, missing=lambda: joining.missing
         )
         greetings = Greetings(reactor, joining.answer)
-        admin = AdminDoor(reactor, nursery, lambda: self._health)
-        door_events = DoorEvents(doors, greetings, self._stopping, admin)
-        reactor.on_event = door_events.take
+        admin = AdminApi(reactor, nursery, lambda: self._health)
+        listener_events = ListenerEvents(listeners, greetings, self._stopping, admin)
+        reactor.on_event = listener_events.take
         nursery.start_soon(reactor.run)
         nursery.start_soon(self._keep_telling)
 
@@ -129,13 +129,13 @@ class Launcher:
         name, _ = node.members[node.id]
         self._certificates.check_member(name)
         self._node = node
-        read_port = doors.readers[0].address.port if doors.readers else 0
+        read_port = listeners.readers[0].address.port if listeners.readers else 0
         parts = self._parts = Parts(
             node, reactor, world, settings, own=own, read_port=read_port, stopping=self._stopping
         )
         self._health = parts.health
         admin.services = Services(node, parts.configured, parts.switcher, self, world.random)
-        reactor.on_event = parts.events(door_events, nursery).take
+        reactor.on_event = parts.events(listener_events, nursery).take
         greetings.open_links(parts.links)
         await parts.start(nursery)
         if self._stopping.begun.is_set():
@@ -145,7 +145,7 @@ class Launcher:
         reactor.open_clients()
         self._say(parts.membership.own, say_ready)
 
-    def _own(self, doors: Doors) -> Self:
+    def _own(self, listeners: Listeners) -> Self:
         """Return what others are told of this node."""
         settings, network = self._settings, self._world.network
 
@@ -155,9 +155,9 @@ class Launcher:
         return Self(
             b"",
             settings.name,
-            told(doors.peers[0].address, settings.advertise_peer),
-            told(doors.clients[0].address, settings.advertise_pg),
-            told(doors.admin.address, settings.advertise_admin),
+            told(listeners.peers[0].address, settings.advertise_peer),
+            told(listeners.clients[0].address, settings.advertise_pg),
+            told(listeners.admin.address, settings.advertise_admin),
         )
 
     def _open_core(self, reactor: Reactor) -> Node:
@@ -185,7 +185,7 @@ class Launcher:
         phase = "stopping" if self._stopping.begun.is_set() else phase
         if parts := self._parts:
             parts.roster.tell(phase)
-            parts.chronicle.look()
+            parts.event_history.look()
             self._stopping.watch(parts.node)
             is_due = self.restarts_at is not None and self.restarts_at <= parts.node.now()
             if is_due and phase == "serving" and not parts.configured.known.is_paused:
@@ -201,7 +201,7 @@ class Launcher:
         except OSError as error:
             logger.warning("nobody could be told on stdout: %s", error.strerror)
 
-    async def _heed(self, asked: Callable[[], Awaitable[Request]]) -> None:
+    async def _on_requests(self, asked: Callable[[], Awaitable[Request]]) -> None:
         """Do what an operator asks by a signal, for ever."""
         while True:
             if await asked() is Request.RELOAD:

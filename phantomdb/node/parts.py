@@ -6,21 +6,21 @@ import trio
 
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
-from phantomdb.cluster.availability.chronicle import Chronicle
 from phantomdb.cluster.availability.configuration import Configured
+from phantomdb.cluster.availability.event_history import EventHistory
 from phantomdb.cluster.availability.roster import Roster
 from phantomdb.cluster.availability.switchover import Switcher
 from phantomdb.cluster.control import Control
 from phantomdb.cluster.dialling import Dialler
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.formation import Self
-from phantomdb.cluster.leftovers import Leftovers
 from phantomdb.cluster.links import Links, Where
 from phantomdb.cluster.membership import Membership
+from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.cluster.reports import Reports
 from phantomdb.consensus.elections import ElectionController
 from phantomdb.core import Node, Reactor
-from phantomdb.node.events import DoorEvents, Events
+from phantomdb.node.events import Events, ListenerEvents
 from phantomdb.node.health import NodeHealth
 from phantomdb.node.housekeeping import Housekeeper
 from phantomdb.node.logs.disks import DiskLog
@@ -57,7 +57,7 @@ class Parts:
         disks = self._disks = Disks(node)
         self._disk_log = DiskLog(disks)
         self._reports = Reports(node, disks)
-        self._leftovers = Leftovers(node, lambda: self.links.connected)
+        self._orphaned_schemas = OrphanedSchemas(node, lambda: self.links.connected)
         first = NodeReport(
             "starting",
             software,
@@ -71,8 +71,8 @@ class Parts:
         roster = self.roster = Roster(node, disks, self.links, first)
         self.configured = Configured(node)
         self.switcher = Switcher(node, roster, self.configured)
-        self.chronicle = Chronicle(node, roster)
-        stopping.heir = self.switcher.heir
+        self.event_history = EventHistory(node, roster)
+        stopping.transfer_target = self.switcher.transfer_target
         self._elections = ElectionController(
             world,
             node.id,
@@ -91,19 +91,19 @@ class Parts:
             network=lambda: self._elections.network,
         )
 
-    def events(self, doors: DoorEvents, nursery: trio.Nursery) -> Events:
+    def events(self, listeners: ListenerEvents, nursery: trio.Nursery) -> Events:
         """Return what hands each event to one of them."""
         return Events(
-            doors,
+            listeners,
             self.links,
             Decisions(self.node, nursery),
             self._elections,
             Control(self._reports, self._disks, self.roster, self.switcher),
-            leftovers=self._leftovers,
+            orphaned_schemas=self._orphaned_schemas,
             disks=self._disks,
             disk_log=self._disk_log,
             roster=self.roster,
-            chronicle=self.chronicle,
+            event_history=self.event_history,
         )
 
     async def start(self, nursery: trio.Nursery) -> None:
@@ -113,7 +113,7 @@ class Parts:
             nursery.start_soon(self.links.keep, number)
         while not all(group.leader for group in self.node.status()):
             await trio.sleep(LEADERS_LOOK_S)
-        house = Housekeeper(self.membership, self._leftovers)
+        house = Housekeeper(self.membership, self._orphaned_schemas)
         nursery.start_soon(house.announce)
         nursery.start_soon(house.run)
         nursery.start_soon(house.clear)
@@ -124,4 +124,4 @@ class Parts:
         await house.see_to(reading, self.configured.follow)
         nursery.start_soon(house.keep, reading, self.configured.follow)
         nursery.start_soon(house.keep, "switch over", self.switcher.look)
-        nursery.start_soon(house.keep, "write decisions down", self.chronicle.write)
+        nursery.start_soon(house.keep, "write decisions down", self.event_history.write)

@@ -1,12 +1,11 @@
-"""From a signal to the end of all that a node serves.
+"""Graceful shutdown of a node.
 
-Stopping is no crash: the groups that this node leads are handed over first, so that others wait for
-one vote and not for a silence; the statements that run here are answered, whoever's they are; then
-the links close, with everything sent that was said. All of it has the grace; a second signal skips
-what is left of it.
+The node first transfers its leaderships, so that the others wait for one vote instead of an
+election timeout. It then finishes the statements that run here, and flushes and closes its links.
+All of this shares the grace period, and a second signal skips the rest of it.
 
-A node that balancers have lately sent clients to says no to them first, and keeps its doors open
-for a *notice*: so nobody is sent to a door that is closed.
+If a load balancer has recently routed clients here, the node fails its health checks first and
+keeps listening for a *notice* period, so that no client is sent to a closed port.
 """
 
 import logging
@@ -22,7 +21,7 @@ from phantomdb.core import Node, Reactor
 logger = logging.getLogger(__name__)
 
 #: How long leaderships are offered to others before the node stops with them, in seconds: an
-#: election timeout, in which an heir catches up or is no heir.
+#: election timeout, in which a target catches up or is no target.
 HAND_OVER_S = 1.0
 #: Between two looks at what is led or runs here, in seconds.
 LOOK_AGAIN_S = 0.01
@@ -43,10 +42,10 @@ class Stopping:
         #: How often balancers were told to send clients, and when that was seen to grow.
         self._invitations, self._invited_at = 0, -math.inf
         #: Gives the member that groups should go to; 0 is any.
-        self.heir: Callable[[], int] = lambda: 0
+        self.transfer_target: Callable[[], int] = lambda: 0
         #: Set once the node stops: nobody new is served.
         self.begun = trio.Event()
-        #: Set once the doors of clients are closed and none is left.
+        #: Set once the listeners of clients are closed and none is left.
         self.clients_gone = trio.Event()
         #: When a node that stops should be gone; never while it does not.
         self._end_of_grace = math.inf
@@ -84,10 +83,10 @@ class Stopping:
             nursery.start_soon(_cancel_on, skip, nursery.cancel_scope)
             if node is not None and notice_s:
                 with trio.move_on_after(notice_s):
-                    await _keep_handing_over(node, self.heir)
+                    await _keep_handing_over(node, self.transfer_target)
             reactor.drain(self._grace_s)
             if node is not None and links is not None:
-                await _stop_in_order(node, links, self.clients_gone, self.heir)
+                await _stop_in_order(node, links, self.clients_gone, self.transfer_target)
             nursery.cancel_scope.cancel()
 
 
@@ -97,14 +96,14 @@ async def _cancel_on(skip: Callable[[], Awaitable[None]], scope: trio.CancelScop
 
 
 async def _stop_in_order(
-    node: Node, links: Links, clients_gone: trio.Event, heir: Callable[[], int]
+    node: Node, links: Links, clients_gone: trio.Event, target: Callable[[], int]
 ) -> None:
     """Hand over, let everything be answered, hang up; cancelled, it stops where it stands."""
     with trio.move_on_after(HAND_OVER_S):
-        await _hand_over(node, heir)
+        await _hand_over(node, target)
     async with trio.open_nursery() as nursery:
         # What comes back to this node meanwhile, nobody else can lead now.
-        nursery.start_soon(_keep_handing_over, node, heir)
+        nursery.start_soon(_keep_handing_over, node, target)
         await clients_gone.wait()
         while await _serves(node):
             await trio.sleep(LOOK_AGAIN_S)
@@ -119,20 +118,20 @@ async def _serves(node: Node) -> bool:
     return node.stats()["requests"] > 0
 
 
-async def _leave_all(node: Node, heir: int) -> bool:
+async def _leave_all(node: Node, target: int) -> bool:
     """Leave every group that is led here; whether some could be led by another node."""
     await node.look()
-    return any([await node.leave(it, heir) or await node.leave(it) for it in node.led()])
+    return any([await node.leave(it, target) or await node.leave(it) for it in node.led()])
 
 
-async def _hand_over(node: Node, heir: Callable[[], int]) -> None:
+async def _hand_over(node: Node, target: Callable[[], int]) -> None:
     """Return once no group is led here that another node could lead."""
-    while await _leave_all(node, heir()):
+    while await _leave_all(node, target()):
         await trio.sleep(LOOK_AGAIN_S)
     logger.info("leads no group that another node could lead")
 
 
-async def _keep_handing_over(node: Node, heir: Callable[[], int]) -> None:
+async def _keep_handing_over(node: Node, target: Callable[[], int]) -> None:
     while True:
-        await _leave_all(node, heir())
+        await _leave_all(node, target())
         await trio.sleep(LOOK_AGAIN_S)

@@ -17,7 +17,7 @@ from typing import NoReturn, Self
 
 import trio
 
-from phantomdb.base.world import Address, Door, Request
+from phantomdb.base.world import Address, Listener, Request
 
 #: Connections that may wait for `accept`.
 _BACKLOG = 1024
@@ -63,7 +63,7 @@ class RealClock:
         time.sleep(seconds)
 
 
-class RealDoor:
+class RealListener:
     """A listening socket that is served by the reactor."""
 
     def __init__(
@@ -99,13 +99,13 @@ class RealDoor:
 class RealNetwork:
     """TCP, and sockets of the file system."""
 
-    def bind(self, address: Address) -> Door:
+    def bind(self, address: Address) -> Listener:
         """Listen for another; raises `OSError` if the address is in use or not ours."""
         listening = _listening(address)
         host, port = listening.getsockname()[:2]
-        return RealDoor(listening, Address(host, port))
+        return RealListener(listening, Address(host, port))
 
-    def bind_path(self, path: Path) -> Door:
+    def bind_path(self, path: Path) -> Listener:
         """Listen at a path, in a folder that is made if there is none: both are this user's alone.
 
         Raises `OSError`, with EADDRINUSE if a living process has it.
@@ -125,7 +125,7 @@ class RealNetwork:
             raise
         finally:
             os.umask(mask)
-        return RealDoor(listening, Address(str(path), 1), path)
+        return RealListener(listening, Address(str(path), 1), path)
 
     def is_own(self, host: str) -> bool:
         """Whether a host is this machine: a socket can be bound to one of its addresses."""

@@ -1,1 +1,1 @@
-"""What the admin door leaves to Python: all but health checks. Sockets are the reactor's."""
+"""What the admin API leaves to Python: all but health checks. Sockets are the reactor's."""

@@ -1,4 +1,4 @@
-"""What a node tells of itself and of its cluster, whoever asks by whatever door."""
+"""What a node tells of itself and of its cluster, whoever asks by whatever listener."""
 
 from dataclasses import dataclass, field
 from typing import Protocol
@@ -44,7 +44,7 @@ class MemberHealth:
     lag_ms: int | None = None
     #: Bytes of entries that it has applied.
     position: int | None = None
-    #: That of its readers' door; 0 without one.
+    #: That of its readers' listener; 0 without one.
     read_port: int = 0
     version: str = ""
     tags: dict[str, str | bool] = field(default_factory=dict)
@@ -86,7 +86,7 @@ class ClusterHealth:
 
 
 class Health(Protocol):
-    """What doors ask."""
+    """What listeners ask."""
 
     def cluster(self) -> ClusterHealth:
         """Members and groups."""

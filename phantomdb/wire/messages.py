@@ -174,12 +174,12 @@ class Formed(Message):
 
 @message(tag=5)
 class Hello(Message):
-    """The first message of each stream of a peer link, both ways, before any frame.
+    """The first message on each stream of a link, in both directions.
 
-    `link` is drawn by the side that dials: the streams of one link carry the same. `life` is drawn
-    by each process as it starts: two with one `incarnation` are two processes with one identity.
-    `address` is where the sender's peer door is now, or nothing. `features` are what its release
-    can read, a bit each: what not all members name is not proposed.
+    The dialling side draws `link`, which both streams of a link share. Each process draws `life` at
+    startup, so two values with one `incarnation` reveal two processes with one identity. `address`
+    is the sender's current peer address, or empty. `features` has a bit for each capability of its
+    release; a capability is used only once all members have announced it.
     """
 
     protocol_min: int
@@ -279,7 +279,7 @@ class NodeReport(Message):
     """What a node says of itself: `starting`, `serving` or `stopping`, and how far it has come.
 
     `position` is in bytes of entries that it has applied. Its lag means nothing until it
-    `has_caught_up` once. `read_port` is that of its readers' door, or 0.
+    `has_caught_up` once. `read_port` is that of its readers' listener, or 0.
     """
 
     phase: str
@@ -300,8 +300,8 @@ class NodeReport(Message):
 
 @message(tag=11)
 class HandOver(Message):
-    """Ask the leader of a group in this term to leave it to `heir`. It may come twice, or late."""
+    """Asks a group's leader in `term` to transfer to `target`. May arrive twice, or late."""
 
     group: int
     term: int
-    heir: int
+    target: int

@@ -2,7 +2,7 @@
 
 Each node has a network namespace, and all are on one bridge; it takes root, as the oracle does.
 Names of hosts are in a file that a test changes, as a resolver's answers change under containers.
-Over either version of IP, with certificates and where everybody is trusted; doors listen on `[::]`,
+Over either version of IP, with certificates and where everybody is trusted; nodes listen on `[::]`,
 which is all addresses of both.
 """
 

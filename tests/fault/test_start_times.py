@@ -104,7 +104,7 @@ def test_three_that_were_killed_serve_soon_and_say_why_they_elected(tmp_path: Pa
         assert begun.keys() <= {"silence", "support_withdrawn"}
 
 
-def test_the_heir_of_a_leader_that_was_stopped_says_so(tmp_path: Path) -> None:
+def test_the_transfer_target_of_a_leader_that_was_stopped_says_so(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:
         leading = leader_of(cluster, ROWS_GROUP)
         others = [node for node in cluster.nodes if node is not leading]

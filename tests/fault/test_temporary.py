@@ -6,7 +6,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 
 from phantomdb.client.processes import NodeProcess
-from phantomdb.cluster.leftovers import GIVEN_UP_S
+from phantomdb.cluster.orphaned_schemas import GIVEN_UP_S
 
 LEFT = "SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'pg\\_temp\\_%'"
 

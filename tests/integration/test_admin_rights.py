@@ -1,4 +1,4 @@
-"""Who may do what at the admin door, what is written down of it, and what is not."""
+"""Who may do what at the admin API, what is written down of it, and what is not."""
 
 import base64
 import json
@@ -18,7 +18,7 @@ from kit.cluster import wait_until
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin
 from phantomdb.client.processes import NodeProcess
-from phantomdb.serve.admin.door import ROUTES
+from phantomdb.serve.admin.dispatch import ROUTES
 
 PASSWORD = "a wörd: of theirs"
 #: Each has one power more than the one before.
@@ -132,10 +132,10 @@ def test_each_path_is_refused_to_all_but_its_roles(guarded: Guarded) -> None:
         for path in paths:
             # A body that nobody takes: who is let in does nothing.
             request = (*path.split(), {"no": "sense"})
-            assert {door.exchange(*request)[0] for door in nobodies} == {401}, path
+            assert {api.exchange(*request)[0] for api in nobodies} == {401}, path
             for role in ROLES:
                 may = ROLES.index(role) >= ROLES.index(first)
-                found = {door.exchange(*request)[0] for door in guarded.logins(role)}
+                found = {api.exchange(*request)[0] for api in guarded.logins(role)}
                 assert found <= ({200, 400, 404, 501} if may else {403}), (path, role)
     more = {"postgresql": {"parameters": {"search_path": "theirs"}}}
     assert guarded.certified("operator").exchange("PATCH", "/config", more)[0] == 403
@@ -143,7 +143,7 @@ def test_each_path_is_refused_to_all_but_its_roles(guarded: Guarded) -> None:
 
 
 def test_each_verb_is_refused_likewise(guarded: Guarded) -> None:
-    door = ["--address", str(guarded.stranger.address), "--certs", str(guarded.stranger.certs)]
+    api = ["--address", str(guarded.stranger.address), "--certs", str(guarded.stranger.certs)]
     for first, verbs in VERBS.items():
         too_low = guarded.tokens[ROLES[ROLES.index(first) - 1]]
         for verb in verbs:
@@ -152,24 +152,24 @@ def test_each_verb_is_refused_likewise(guarded: Guarded) -> None:
                 (guarded.tokens["late"], "28P01"),
                 (too_low, "42501"),
             ):
-                ran = CliRunner().invoke(main, verb.split() + door, env={"PHANTOMDB_TOKEN": token})
+                ran = CliRunner().invoke(main, verb.split() + api, env={"PHANTOMDB_TOKEN": token})
                 assert (ran.exit_code, code in ran.output) == (3, True), (verb, ran.output)
     for verb in ("audit", "token list", "decision list", "node list", "node show n1"):
-        ran = CliRunner().invoke(main, [*verb.split(), *door, "--user", "admin"], input=PASSWORD)
+        ran = CliRunner().invoke(main, [*verb.split(), *api, "--user", "admin"], input=PASSWORD)
         assert ran.exit_code == 0, ran.output
 
 
 def test_health_needs_no_login_encrypted_or_not(guarded: Guarded) -> None:
-    for door in (guarded.stranger, replace(guarded.stranger, certs=None)):
+    for api in (guarded.stranger, replace(guarded.stranger, certs=None)):
         for path in ("/health", "/patroni", "/cluster", "/history", "/metrics"):
-            assert door.exchange("GET", path)[0] == 200
+            assert api.exchange("GET", path)[0] == 200
 
 
 def test_each_act_has_its_row(guarded: Guarded) -> None:
     old, new, _ = settled(guarded.nodes)
-    later, door = "2999-01-01T00:00Z", guarded.logins("admin")[0]
+    later, api = "2999-01-01T00:00Z", guarded.logins("admin")[0]
     before = len(guarded.audit())
-    token = json.loads(door.ask("POST", "/v1/tokens", {"role": "monitor"}))
+    token = json.loads(api.ask("POST", "/v1/tokens", {"role": "monitor"}))
     acts = [
         ("DELETE /v1/tokens", {"id": token["id"]}),
         ("PATCH /config", {"pause": True}),
@@ -183,7 +183,7 @@ def test_each_act_has_its_row(guarded: Guarded) -> None:
         ("POST /sigterm", {"grace_s": 0}),
     ]
     for act, body in acts:
-        door.ask(*act.split(), body)
+        api.ask(*act.split(), body)
     assert guarded.nodes[0].wait_stopped() == 0
     guarded.nodes[0].start()
     guarded.nodes[0].wait_ready()
@@ -198,7 +198,7 @@ def test_each_act_has_its_row(guarded: Guarded) -> None:
 def test_a_login_follows_its_role_at_once(guarded: Guarded) -> None:
     making = "CREATE ROLE passing LOGIN IN ROLE phantom_monitor"
     guarded.db.execute(making)
-    door = replace(guarded.stranger, token=guarded.token("passing"))
+    api = replace(guarded.stranger, token=guarded.token("passing"))
     for change, wanted in (
         ("SELECT", 200),
         ("REVOKE phantom_monitor FROM passing", 403),
@@ -207,7 +207,7 @@ def test_a_login_follows_its_role_at_once(guarded: Guarded) -> None:
         (making, 401),
     ):
         guarded.db.execute(change)
-        assert door.exchange("GET", "/config")[0] == wanted, change
+        assert api.exchange("GET", "/config")[0] == wanted, change
     for user in ("admin", "passing", "unknown"):
         assert (
             replace(guarded.stranger, user=user, password="wrong").exchange("GET", "/config")[0]

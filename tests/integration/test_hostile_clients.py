@@ -41,9 +41,9 @@ def reset(sock: socket.socket) -> None:
 # Connections that end before, or without, a word.
 
 
-@pytest.mark.parametrize("door", ["pg", "peer", "admin"])
-def test_connections_reset_in_the_backlog_are_passed_over(node: NodeProcess, door: str) -> None:
-    address: Address = getattr(node, door)
+@pytest.mark.parametrize("listener", ["pg", "peer", "admin"])
+def test_connections_reset_in_the_backlog_are_passed_over(node: NodeProcess, listener: str) -> None:
+    address: Address = getattr(node, listener)
     node.pause()
     try:
         # The kernel takes them; the node will accept what is no longer connected.
@@ -60,7 +60,7 @@ def test_connections_reset_in_the_backlog_are_passed_over(node: NodeProcess, doo
 
 @pytest.fixture
 def ports(oracle: int, node: NodeProcess) -> Iterator[tuple[int, int]]:
-    """Give the doors of PostgreSQL and of ours, with a table of 200 rows, `hostile`, in each."""
+    """Give the addresses of PostgreSQL and a node, each with a table `hostile` of 200 rows."""
     rows = ", ".join(f"({k}, '{'x' * 1_000}')" for k in range(200))
     both = (oracle, node.pg.port)
     with table_in(both, "hostile", rows):

@@ -1,6 +1,6 @@
-"""The admin door and clients that are no browsers: each gets an answer or is closed.
+"""The admin API and clients that are no browsers: each gets an answer or is closed.
 
-Balancers, scrapers and people with netcat use this door while the cluster is in trouble, so nothing
+Balancers, scrapers and people with netcat use it while the cluster is in trouble, so nothing
 that one of them does may cost the others or the node.
 """
 
@@ -38,7 +38,7 @@ def statuses(answer: bytes) -> list[int]:
 
 
 def lives(node: NodeProcess) -> bool:
-    """Whether the door answers."""
+    """Whether the listener answers."""
     return statuses(exchange(node, b"GET /liveness HTTP/1.1" + HOST + END)) == [200]
 
 

@@ -27,7 +27,7 @@ from phantomdb.client.processes import NodeProcess
 
 @pytest.fixture
 def ports(oracle: int, node: NodeProcess) -> Iterator[tuple[int, int]]:
-    """Give the doors of PostgreSQL and of ours, with a table of 50 rows, `messages`, in each."""
+    """Give the addresses of PostgreSQL and a node, each with a table `messages` of 50 rows."""
     rows = ", ".join(f"({k}, 'x')" for k in range(50))
     both = (oracle, node.pg.port)
     with table_in(both, "messages", rows):

@@ -1,4 +1,4 @@
-"""What comes to a peer door and is no peer: strangers, liars, older lives, copies of a directory.
+"""Invalid peers: strangers, forged messages, earlier incarnations and copies of a directory.
 
 A node is told by name why it is not wanted, nothing of a wrong frame is believed, and the others
 serve on. Two processes of one identity are the worst: they would vote twice, so one must end.
@@ -329,9 +329,9 @@ def test_a_peer_that_reads_nothing_delays_nobody(bereft: Cluster) -> None:
 
 
 def twin_of(node: NodeProcess, directory: Path) -> NodeProcess:
-    """Return a node with doors of its own, for a copy of a node's directory.
+    """Return a node with listeners of its own, for a copy of a node's directory.
 
-    The node must run: the doors of one that is away would be free.
+    The node must run: the listeners of one that is away would be free.
     """
     assert node.is_running
     world = RealWorld.make()

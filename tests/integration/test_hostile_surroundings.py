@@ -1,4 +1,4 @@
-"""Nodes in trouble with their own process: few descriptors, no standard files, full doors.
+"""Nodes in trouble with their own process: few descriptors, no standard files, full listeners.
 
 A node that cannot have what it needs says so and serves on with what it has; one that is told to
 stop does, whatever its clients do.
@@ -61,10 +61,10 @@ def lone_node(directory: Path, script: str, *, is_told: bool = True) -> Iterator
         node.stop()
 
 
-def held(stack: ExitStack, door: Address, count: int) -> None:
-    """Hold so many connections at a door that say nothing."""
+def held(stack: ExitStack, listener: Address, count: int) -> None:
+    """Hold so many connections at a listener that say nothing."""
     for _ in range(count):
-        sock = socket.create_connection((door.host, door.port), timeout=45)
+        sock = socket.create_connection((listener.host, listener.port), timeout=45)
         stack.enter_context(sock)
 
 
@@ -72,9 +72,9 @@ def test_connections_do_not_take_the_descriptors_of_files(tmp_path: Path) -> Non
     with lone_node(tmp_path, 'ulimit -n 64; exec "$@"') as node, ExitStack() as stack:
         with Frontend.connect(node.pg.port) as db:
             assert not db.query("CREATE TABLE t (k int PRIMARY KEY, v text)").errors
-            for door in (node.pg, node.peer):
-                held(stack, door, 100)
-            # Segments of the log and tables are made all the while; and the admin door is another.
+            for listener in (node.pg, node.peer):
+                held(stack, listener, 100)
+            # Segments of the log and tables are made all the while; and the admin API is another.
             value = b"x" * (3 << 20)
             for k in range(12):
                 answer = db.extended(f"INSERT INTO t VALUES ({k}, $1)", [value])
@@ -116,7 +116,7 @@ def test_too_few_descriptors_are_refused(tmp_path: Path) -> None:
     assert "ulimit -n" in ended.stderr
 
 
-def test_silent_connections_leave_room_at_the_admin_door(tmp_path: Path) -> None:
+def test_silent_connections_leave_room_at_the_admin_api(tmp_path: Path) -> None:
     with lone_node(tmp_path, 'ulimit -n 2048; exec "$@"') as node, ExitStack() as stack:
         # More than its slots. Those that say nothing are closed, and whoever asks has a turn.
         held(stack, node.admin, 500)
@@ -148,10 +148,10 @@ def test_a_node_that_cannot_say_that_it_is_ready_serves(tmp_path: Path, script: 
 # Told to stop.
 
 
-def lets_in(door: Address) -> bool:
+def lets_in(listener: Address) -> bool:
     """Whether anybody listens."""
     with socket.socket() as probe:
-        return probe.connect_ex((door.host, door.port)) == 0
+        return probe.connect_ex((listener.host, listener.port)) == 0
 
 
 @pytest.mark.slow

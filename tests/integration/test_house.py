@@ -15,7 +15,7 @@ from phantomdb.node.world import RealWorld
 
 #: How long a node may take to refuse, in seconds.
 REFUSE_S = 45
-DOORS = ("pg", "peer", "admin")
+LISTENERS = ("pg", "peer", "admin")
 #: The data directory is made by the node itself, under a umask that takes nothing away.
 UNDER_NO_UMASK = ("sh", "-c", 'umask 0; exec "$@"', "sh", *COMMAND)
 #: The owner's own rights are taken away: what is made so cannot be opened again.
@@ -25,9 +25,12 @@ UNDER_A_HARSH_UMASK = ("sh", "-c", 'umask 0777; exec "$@"', "sh", *COMMAND)
 def refused(directory: Path, *options: str) -> tuple[int, str]:
     """Start a node that must refuse; returns its exit code and what it said."""
     ports = free_ports(3, RealWorld.make().random)
-    doors = [f"--listen-{door}=127.0.0.1:{port}" for door, port in zip(DOORS, ports, strict=True)]
+    listeners = [
+        f"--listen-{listener}=127.0.0.1:{port}"
+        for listener, port in zip(LISTENERS, ports, strict=True)
+    ]
     ended = subprocess.run(
-        [*COMMAND, "--data", str(directory), *doors, *options],
+        [*COMMAND, "--data", str(directory), *listeners, *options],
         capture_output=True,
         text=True,
         timeout=REFUSE_S,

@@ -102,14 +102,14 @@ def test_what_cannot_be_done_is_refused_and_leaves_no_row(cluster: Cluster) -> N
 
 def test_what_is_scheduled_waits_for_the_end_of_maintenance(cluster: Cluster) -> None:
     old, new, third = settled(cluster.nodes)
-    door, at = Admin(third.admin), soon()
-    door.ask(
+    api, at = Admin(third.admin), soon()
+    api.ask(
         "POST",
         "/switchover",
         {"leader": old.name, "candidate": new.name, "scheduled_at": at.isoformat()},
     )
-    door.ask("POST", "/restart", {"schedule": at.isoformat()})
-    door.ask("PATCH", "/config", {"pause": True})
+    api.ask("POST", "/restart", {"schedule": at.isoformat()})
+    api.ask("PATCH", "/config", {"pause": True})
     assert "Maintenance mode: on\nSwitchover scheduled at" in said(third, "ha", "list")
     wait_until(
         old,
@@ -136,7 +136,9 @@ def test_sessions_of_all_nodes_begin_with_the_clusters_parameters(cluster: Clust
         wait_until(second, f"it is {wanted}", lambda wanted=wanted: shown() == wanted)
 
 
-def test_tags_keep_readers_and_leadership_away_and_readers_have_a_door(cluster: Cluster) -> None:
+def test_tags_keep_readers_and_leadership_away_and_readers_have_a_listener(
+    cluster: Cluster,
+) -> None:
     primary, tagged, other = settled(cluster.nodes)
     restart(tagged, "--tags", "nofailover,noloadbalance", "--listen-pg-read", "127.0.0.1:0")
     restart(other, "--tags", "zone=a")

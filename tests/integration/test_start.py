@@ -31,7 +31,7 @@ def refused(*options: str, cwd: Path) -> tuple[int, str]:
     return ended.returncode, ended.stderr
 
 
-def doors(**given: int) -> list[str]:
+def listeners(**given: int) -> list[str]:
     """Return options for free ports, but those that are given."""
     names = ("pg", "peer", "admin")
     ports = dict(zip(names, free_ports(3, RealWorld.make().random), strict=True)) | given
@@ -39,16 +39,16 @@ def doors(**given: int) -> list[str]:
 
 
 def test_a_directory_belongs_to_one_process(node: NodeProcess, tmp_path: Path) -> None:
-    code, said = refused("--data", str(node.directory), *doors(), cwd=tmp_path)
+    code, said = refused("--data", str(node.directory), *listeners(), cwd=tmp_path)
     assert code == 5
     assert str(node.directory) in said
 
 
-@pytest.mark.parametrize("door", ["pg", "peer", "admin"])
-def test_a_port_in_use_is_named(node: NodeProcess, tmp_path: Path, door: str) -> None:
-    taken = getattr(node, door)
+@pytest.mark.parametrize("listener", ["pg", "peer", "admin"])
+def test_a_port_in_use_is_named(node: NodeProcess, tmp_path: Path, listener: str) -> None:
+    taken = getattr(node, listener)
     data = tmp_path / "data"
-    code, said = refused("--data", str(data), *doors(**{door: taken.port}), cwd=tmp_path)
+    code, said = refused("--data", str(data), *listeners(**{listener: taken.port}), cwd=tmp_path)
     assert code == 8
     assert f"{taken} is in use" in said
     assert not data.exists()
@@ -77,7 +77,7 @@ def test_a_port_in_use_is_named(node: NodeProcess, tmp_path: Path, door: str) ->
     ids=" ".join,
 )
 def test_what_cannot_be_meant_is_usage(tmp_path: Path, options: list[str]) -> None:
-    ports = doors() if "--listen-pg" not in options else doors()[2:]
+    ports = listeners() if "--listen-pg" not in options else listeners()[2:]
     code, said = refused("--data", str(tmp_path / "data"), *ports, *options, cwd=tmp_path)
     assert code == 2
     assert said
@@ -86,7 +86,7 @@ def test_what_cannot_be_meant_is_usage(tmp_path: Path, options: list[str]) -> No
 
 def test_a_file_is_no_directory(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
-    code, said = refused("--data", str(tmp_path / "file"), *doors(), cwd=tmp_path)
+    code, said = refused("--data", str(tmp_path / "file"), *listeners(), cwd=tmp_path)
     assert code == 2
     assert f"{tmp_path / 'file'}: Not a directory" in said
 
@@ -125,7 +125,7 @@ def test_a_node_that_waits_for_others_is_alive_and_says_for_whom(tmp_path: Path)
     first, *others = cluster.nodes
     first.start()
     try:
-        wait_until(first, "its admin door listens", lambda: can_connect(first))
+        wait_until(first, "its admin API listens", lambda: can_connect(first))
         # It asks them at once, and hears of one before the other.
         awaited = [f"{node.peer} (does not answer)" for node in others]
         wait_until(

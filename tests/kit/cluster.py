@@ -33,7 +33,7 @@ SYSTEM_GROUP, ROWS_GROUP = 1, 2
 WAIT_S = 45.0
 #: Between two looks, in seconds.
 LOOK_AGAIN_S = 0.02
-#: How long an admin door may take to answer.
+#: How long an admin API may take to answer.
 LOOK_S = 10.0
 #: How long a statement may take, in seconds; one waits up to 10 s for a leader.
 STATEMENT_S = 45
@@ -83,7 +83,7 @@ def wait_until(
 ) -> None:
     """Wait until something holds, for as long as `node` lives; fails naming `what`.
 
-    A door that is silent has not said so yet.
+    A listener that is silent has not said so yet.
     """
     deadline = Deadline(_WORLD.clock, seconds)
     while not _has_said(holds):

@@ -12,7 +12,7 @@ from typing import Any
 from phantomdb.client.processes import NodeProcess
 
 MIB = 1 << 20
-#: How long an admin door may take to answer, in seconds.
+#: How long an admin API may take to answer, in seconds.
 LOOK_S = 30.0
 
 
@@ -30,7 +30,7 @@ def _kib(field: str) -> int:
 
 
 def answer_of(node: NodeProcess, path: str) -> dict[str, Any]:
-    """Return what the admin door answers."""
+    """Return what the admin API answers."""
     connection = http.client.HTTPConnection(node.admin.host, node.admin.port, timeout=LOOK_S)
     try:
         connection.request("GET", path)

@@ -1,4 +1,4 @@
-"""A peer that is none: what a program that knows the protocol between nodes can say at a peer door.
+"""A fake peer, which speaks the protocol between nodes to a peer listener.
 
 with Peer(node.peer) as peer:
     form = peer.ask(Probe(b"", b"", 1, 1))
@@ -19,7 +19,7 @@ ANSWER_S = 45.0
 
 
 class Peer:
-    """One connection to a peer door."""
+    """One connection to a peer listener."""
 
     def __init__(self, address: Address) -> None:
         self.socket = socket.create_connection((address.host, address.port), timeout=ANSWER_S)
@@ -70,7 +70,7 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Founding:
-    """What the door of any member tells of its cluster."""
+    """What the listener of any member tells of its cluster."""
 
     form: Form
 

@@ -516,7 +516,7 @@ class Sessions:
 
 @pytest.fixture
 def port(node: NodeProcess) -> int:
-    """Give the door of a node."""
+    """Give the listener of a node."""
     return node.pg.port
 
 

@@ -18,7 +18,7 @@ from phantomdb.base.settings import Limits
 from phantomdb.cli import main
 from phantomdb.node.exits import EXIT_CODES, exit_code
 from phantomdb.serve import metrics
-from phantomdb.serve.admin import door, patroni
+from phantomdb.serve.admin import dispatch, patroni
 
 ROOT = Path(__file__).parents[2]
 CONTEXT = click.Context(main)
@@ -101,7 +101,7 @@ def test_each_exit_code_of_start_is_in_the_reference() -> None:
 
 
 def test_each_admin_route_is_in_the_reference() -> None:
-    paths = {*patroni.VIEWS, *(path for _, path in door.ROUTES)}
+    paths = {*patroni.VIEWS, *(path for _, path in dispatch.ROUTES)}
     assert paths
     assert not [path for path in sorted(paths) if f"| `{path}` |" not in reference("http.md")]
 

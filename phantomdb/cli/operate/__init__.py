@@ -1,1 +1,1 @@
-"""Verbs that speak to the admin door of a running cluster; `remote` is what they share."""
+"""Commands that speak to the admin API of a running cluster; `remote` is what they share."""

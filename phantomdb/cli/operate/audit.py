@@ -1,4 +1,4 @@
-"""`phantomdb audit`: who has done what at the admin doors."""
+"""`phantomdb audit`: who has done what at the admin APIs."""
 
 import json
 
@@ -13,11 +13,11 @@ from phantomdb.cli.operate.remote import Remote, remote
     "--limit", type=click.IntRange(1, 1_000), default=20, show_default=True, help="Rows to show."
 )
 @click.option("--upto", type=click.IntRange(min=1), metavar="ID", help="The newest row to show.")
-def audit(door: Remote, *, limit: int, upto: int | None) -> None:
+def audit(api: Remote, *, limit: int, upto: int | None) -> None:
     """Show the latest rows of the admin API's audit log.
 
     Fails if the log's hash chain is broken. Needs phantom_admin.
     """
     query = f"limit={limit}" + (f"&upto={upto}" if upto else "")
-    rows = json.loads(door.admin.ask("GET", f"/v1/audit?{query}"))
-    door.show(("id", "time", "role", "node", "act", "detail"), rows)
+    rows = json.loads(api.admin.ask("GET", f"/v1/audit?{query}"))
+    api.show(("id", "time", "role", "node", "act", "detail"), rows)

@@ -22,28 +22,28 @@ def decision() -> None:
 @click.option(
     "--limit", type=click.IntRange(1, 1_000), default=20, show_default=True, help="Rows to show."
 )
-def list_(door: Remote, *, limit: int) -> None:
+def list_(api: Remote, *, limit: int) -> None:
     """List the latest decisions."""
-    rows = json.loads(door.admin.ask("GET", f"/v1/decisions?limit={limit}"))
-    door.show(("id", "time", "kind", "what"), rows)
+    rows = json.loads(api.admin.ask("GET", f"/v1/decisions?limit={limit}"))
+    api.show(("id", "time", "kind", "what"), rows)
 
 
 @decision.command(epilog="Example: phantomdb decision explain 12")
 @remote
 @click.argument("number", metavar="[ID]", type=click.IntRange(min=1), required=False)
-def explain(door: Remote, *, number: int | None) -> None:
+def explain(api: Remote, *, number: int | None) -> None:
     """Explain the decision ID, or the latest one."""
     upto = f"&upto={number}" if number else ""
-    rows = json.loads(door.admin.ask("GET", f"/v1/decisions?limit=1{upto}"))
+    rows = json.loads(api.admin.ask("GET", f"/v1/decisions?limit=1{upto}"))
     if not rows or number not in (None, rows[0]["id"]):
         raise Absent("there is no such decision")
-    if door.as_json:
-        door.show((), rows)
+    if api.as_json:
+        api.show((), rows)
         return
     [row] = rows
-    door.output.say(f"{row['time']}: {row['what']}.")
-    door.output.say(f"Why: {row['why']}.")
+    api.output.say(f"{row['time']}: {row['what']}.")
+    api.output.say(f"Why: {row['why']}.")
     for name, why in row.get("rejected", {}).items():
-        door.output.say(f"Not {name}: {why}.")
+        api.output.say(f"Not {name}: {why}.")
     if states := ", ".join(f"{name} {state}" for name, state in row.get("members", {}).items()):
-        door.output.say(f"Members in term {row['term']}: {states}.")
+        api.output.say(f"Members in term {row['term']}: {states}.")

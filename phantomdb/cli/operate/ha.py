@@ -1,4 +1,4 @@
-"""`phantomdb ha`: the verbs and columns of patronictl."""
+"""`phantomdb ha`: the commands and columns of patronictl."""
 
 import json
 
@@ -23,21 +23,21 @@ def ha() -> None:
 
 @ha.command("list", epilog="Example: phantomdb ha list")
 @remote
-def list_(door: Remote) -> None:
+def list_(api: Remote) -> None:
     """List the members with their roles and replication lag."""
-    cluster = door.cluster()
-    _show(door, cluster, [_row(member) for member in cluster.members])
+    cluster = api.cluster()
+    _show(api, cluster, [_row(member) for member in cluster.members])
 
 
 @ha.command(epilog="Example: phantomdb ha topology")
 @remote
-def topology(door: Remote) -> None:
+def topology(api: Remote) -> None:
     """Show the primary with its replicas below it."""
-    cluster = door.cluster()
+    cluster = api.cluster()
     first = [_row(cluster.primary)] if cluster.primary else []
-    mark = "+ " if first and not door.as_json else ""
+    mark = "+ " if first and not api.as_json else ""
     others = [member for member in cluster.members if member is not cluster.primary]
-    _show(door, cluster, first + [_row(it) | {"Member": mark + it.name} for it in others])
+    _show(api, cluster, first + [_row(it) | {"Member": mark + it.name} for it in others])
 
 
 @ha.command(epilog="Example: phantomdb ha switchover --candidate n2 --at 2030-01-31T04:00Z")
@@ -54,7 +54,7 @@ def topology(door: Remote) -> None:
 @click.option("--cancel", "cancels", is_flag=True, help="Cancel the scheduled switchover.")
 @YES
 def switchover(
-    door: Remote,
+    api: Remote,
     *,
     leader: str | None,
     candidate: str | None,
@@ -64,10 +64,10 @@ def switchover(
 ) -> None:
     """Make another member the primary and the leader of all groups. No write is lost."""
     if cancels:
-        door.done(door.admin.ask("DELETE", "/switchover"))
+        api.done(api.admin.ask("DELETE", "/switchover"))
         return
     if leader is None:
-        primary = door.cluster().primary
+        primary = api.cluster().primary
         if primary is None:
             raise NoLeader("the cluster has no leader")
         leader = primary.name
@@ -76,42 +76,42 @@ def switchover(
             f"Let {candidate or 'another'} take over from {leader}?", abort=True, err=True
         )
     body = {"leader": leader, "candidate": candidate, "scheduled_at": None if at == "now" else at}
-    door.done(door.admin.ask("POST", "/switchover", body))
+    api.done(api.admin.ask("POST", "/switchover", body))
 
 
 @ha.command(epilog="Example: phantomdb ha failover --candidate n2")
 @remote
 @click.option("--candidate", required=True, help="The new primary.")
 @YES
-def failover(door: Remote, *, candidate: str, is_sure: bool) -> None:
+def failover(api: Remote, *, candidate: str, is_sure: bool) -> None:
     """Make a member the primary, whichever is now. This needs a majority, and loses no write."""
     if not is_sure:
         click.confirm(f"Let {candidate} take over?", abort=True, err=True)
-    door.done(door.admin.ask("POST", "/failover", {"candidate": candidate}))
+    api.done(api.admin.ask("POST", "/failover", {"candidate": candidate}))
 
 
 @ha.command(epilog="Example: phantomdb ha pause")
 @remote
-def pause(door: Remote) -> None:
+def pause(api: Remote) -> None:
     """Enter maintenance mode: scheduled actions wait. A failed primary is still replaced."""
-    door.admin.ask("PATCH", "/config", {"pause": True})
-    door.done("Maintenance mode is on; a primary that fails is still replaced.")
+    api.admin.ask("PATCH", "/config", {"pause": True})
+    api.done("Maintenance mode is on; a primary that fails is still replaced.")
 
 
 @ha.command(epilog="Example: phantomdb ha resume")
 @remote
-def resume(door: Remote) -> None:
+def resume(api: Remote) -> None:
     """Leave maintenance mode."""
-    door.admin.ask("PATCH", "/config", {"pause": None})
-    door.done("Maintenance mode is off.")
+    api.admin.ask("PATCH", "/config", {"pause": None})
+    api.done("Maintenance mode is off.")
 
 
 @ha.command(epilog="Example: phantomdb ha history")
 @remote
-def history(door: Remote) -> None:
+def history(api: Remote) -> None:
     """List recent primaries and why each took over."""
-    rows = json.loads(door.admin.ask("GET", "/history"))
-    door.show(_HISTORY, [dict(zip(_HISTORY, row, strict=False)) for row in rows])
+    rows = json.loads(api.admin.ask("GET", "/history"))
+    api.show(_HISTORY, [dict(zip(_HISTORY, row, strict=False)) for row in rows])
 
 
 def _row(member: Member) -> dict[str, object]:
@@ -122,7 +122,7 @@ def _row(member: Member) -> dict[str, object]:
     return dict(zip(_MEMBERS, values, strict=True))
 
 
-def _show(door: Remote, cluster: ClusterView, rows: list[dict[str, object]]) -> None:
-    door.show(_MEMBERS, rows)
-    for notice in () if door.as_json else cluster.notices():
-        door.output.say(notice)
+def _show(api: Remote, cluster: ClusterView, rows: list[dict[str, object]]) -> None:
+    api.show(_MEMBERS, rows)
+    for notice in () if api.as_json else cluster.notices():
+        api.output.say(notice)

@@ -18,25 +18,25 @@ def node() -> None:
 
 @node.command("list", epilog="Example: phantomdb node list")
 @remote
-def list_(door: Remote) -> None:
+def list_(api: Remote) -> None:
     """List the members with their versions, the groups they lead, and their lag."""
-    cluster = door.cluster()
-    door.show(_COLUMNS, [_row(member, cluster) for member in cluster.members])
+    cluster = api.cluster()
+    api.show(_COLUMNS, [_row(member, cluster) for member in cluster.members])
 
 
 @node.command(epilog="Example: phantomdb node show n1")
 @remote
 @click.argument("name")
-def show(door: Remote, *, name: str) -> None:
+def show(api: Remote, *, name: str) -> None:
     """Show the details of member NAME. Sizes are in bytes."""
-    cluster = door.cluster()
+    cluster = api.cluster()
     rows = {member.name: _row(member, cluster) for member in cluster.members}
     if name not in rows:
         raise Absent(f"{name} is no member", hint=f"There are {', '.join(rows)}.")
-    if door.as_json:
-        door.show((), [rows[name]])
+    if api.as_json:
+        api.show((), [rows[name]])
     else:
-        door.output.table(
+        api.output.table(
             ("what", name), [(what, str(it)) for what, it in rows[name].items() if it is not None]
         )
 

@@ -32,9 +32,9 @@ def proxy() -> None:
     show_default=True,
     help="Maximum lag of a replica that gets readers, in bytes, kB, MB, GB, ms or s.",
 )
-def haproxy(door: Remote, *, bind: str, ports: tuple[int, ...], lag: str) -> None:
+def haproxy(api: Remote, *, bind: str, ports: tuple[int, ...], lag: str) -> None:
     """Print a complete haproxy.cfg for the cluster's members."""
     if not re.fullmatch(r"[0-9]+([kMGT]?B|m?s)?", lag):
         raise click.BadParameter(f"{lag!r} is no amount, as 10MB and 2s are", param_hint="--lag")
     fronts = Fronts(*(Address(bind, port) for port in ports))
-    door.done(configuration(door.cluster().members, fronts, lag=lag).rstrip())
+    api.done(configuration(api.cluster().members, fronts, lag=lag).rstrip())

@@ -1,4 +1,4 @@
-"""What verbs share that speak to an admin door: options, logins, output and exit codes.
+"""What commands share that speak to an admin API: options, logins, output and exit codes.
 
 Exit codes: 0 done; 1 the answer is no; 2 usage; 3 refused; 4 the outcome is unknown; 130
 interrupted.
@@ -60,13 +60,13 @@ _OPTIONS = (
     click.option("--json", "as_json", is_flag=True, help="Print one JSON object per line."),
     click.option("--no-color", is_flag=True, help="Print without colours."),
 )
-#: Of verbs that ask before they act.
+#: Of commands that ask before they act.
 YES = click.option("--yes", "--force", "is_sure", is_flag=True, help="Do not ask for confirmation.")
 
 
 @dataclass(frozen=True, slots=True)
 class Remote:
-    """A door, and how what it says is shown."""
+    """A api, and how what it says is shown."""
 
     admin: Admin
     output: TerminalOutput
@@ -89,10 +89,10 @@ class Remote:
         click.echo(json.dumps({"done": what}) if self.as_json else what)
 
 
-def remote(verb: Callable[..., None]) -> Callable[..., None]:
-    """Give a verb the options that all have, and a `Remote` in their place."""
+def remote(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the options that all have, and a `Remote` in their place."""
 
-    @functools.wraps(verb)
+    @functools.wraps(command)
     def run(
         *,
         address: Address,
@@ -110,7 +110,7 @@ def remote(verb: Callable[..., None]) -> Callable[..., None]:
         token = "" if user else os.environ.get("PHANTOMDB_TOKEN", "").strip()
         admin = Admin(address, timeout, user, password, token, certs)
         try:
-            verb(Remote(admin, output, as_json), **own)
+            command(Remote(admin, output, as_json), **own)
         except PhantomError as error:
             code = "" if isinstance(error, Absent) else f" ({error.sqlstate})"
             output.fail(PhantomError(error.message + code, hint=error.hint))

@@ -24,24 +24,24 @@ _LOOK_S = 0.1
 )
 @click.option("--now", "is_now", is_flag=True, help="Do not wait for load balancers or sessions.")
 @YES
-def stop(door: Remote, *, grace: int | None, is_now: bool, is_sure: bool) -> None:
+def stop(api: Remote, *, grace: int | None, is_now: bool, is_sure: bool) -> None:
     """Drain and stop the node at --address, as SIGTERM does.
 
     Waits until the node has closed its listeners. Needs phantom_operator.
     """
-    door.cluster()  # Whether it is a node.
-    name = json.loads(door.admin.ask("GET", "/patroni"))["patroni"]["name"]
+    api.cluster()  # Whether it is a node.
+    name = json.loads(api.admin.ask("GET", "/patroni"))["patroni"]["name"]
     if not is_sure and click.prompt(f"Type {name} to stop it", err=True) != name:
         raise click.Abort
-    door.admin.ask("POST", "/sigterm", {"grace_s": 0 if is_now else grace})
+    api.admin.ask("POST", "/sigterm", {"grace_s": 0 if is_now else grace})
     clock = RealWorld.make().clock
-    deadline = Deadline(clock, door.admin.timeout_s + (grace or 0))
+    deadline = Deadline(clock, api.admin.timeout_s + (grace or 0))
     while deadline.left_s:
         try:
-            door.admin.ask("GET", "/liveness")
+            api.admin.ask("GET", "/liveness")
         except Unreachable as error:
             if isinstance(error.__cause__, ConnectionRefusedError):
-                door.done(f"{name} has stopped")
+                api.done(f"{name} has stopped")
                 return
         clock.sleep(_LOOK_S)
     raise UnknownOutcome(f"{name} was told to stop, and has not yet", hint="See its log.")

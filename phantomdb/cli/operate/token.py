@@ -1,4 +1,4 @@
-"""`phantomdb token`: logins of programs at the admin door."""
+"""`phantomdb token`: logins of programs at the admin API."""
 
 import json
 
@@ -22,22 +22,22 @@ def token() -> None:
     show_default=True,
     help="Days until the token expires.",
 )
-def create(door: Remote, *, role: str, days: int) -> None:
+def create(api: Remote, *, role: str, days: int) -> None:
     """Create a token with ROLE's rights in the admin API. It is printed only once."""
-    made = door.admin.ask("POST", "/v1/tokens", {"role": role, "seconds": days * 86_400})
-    click.echo(made.strip() if door.as_json else json.loads(made)["token"])
+    made = api.admin.ask("POST", "/v1/tokens", {"role": role, "seconds": days * 86_400})
+    click.echo(made.strip() if api.as_json else json.loads(made)["token"])
 
 
 @token.command("list", epilog="Example: phantomdb token list")
 @remote
-def list_(door: Remote) -> None:
+def list_(api: Remote) -> None:
     """List the tokens with their roles and expiry times."""
-    door.show(("id", "role", "expires"), json.loads(door.admin.ask("GET", "/v1/tokens")))
+    api.show(("id", "role", "expires"), json.loads(api.admin.ask("GET", "/v1/tokens")))
 
 
 @token.command(epilog="Example: phantomdb token revoke 5d41402abc4b")
 @remote
 @click.argument("name", metavar="ID")
-def revoke(door: Remote, *, name: str) -> None:
+def revoke(api: Remote, *, name: str) -> None:
     """Revoke a token on all nodes at once."""
-    door.done(door.admin.ask("DELETE", "/v1/tokens", {"id": name}))
+    api.done(api.admin.ask("DELETE", "/v1/tokens", {"id": name}))

@@ -9,6 +9,6 @@ lag             how old a node's replicas may be
 roster          what each member is like
 candidates      who could take over, and why others could not
 switchover      leaderships go to one member
-chronicle       a decision row for each transition
+event_history       a decision row for each transition
 ```
 """

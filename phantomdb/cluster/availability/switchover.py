@@ -78,7 +78,7 @@ class Switcher:
         most = self._configured.known.lag_bytes_max
         return choose(self._roster.members(), former, wanted=wanted, lag_bytes_max=most)
 
-    def heir(self) -> int:
+    def transfer_target(self) -> int:
         """Return whom this node should leave its groups to; 0 where the quickest will do."""
         is_open = not any(member.shuns_leading for member in self._roster.members())
         chosen = None if is_open else self._choose(self._node.id, "").chosen
@@ -90,22 +90,22 @@ class Switcher:
         Raises `NoSwitchover` if another is elected first, `UnknownOutcome` if it takes too long,
         and what `Journal.append` does.
         """
-        node, heir = self._node, plan.candidate
+        node, target = self._node, plan.candidate
         await self._decisions.append(
             {
                 "kind": "switchover",
-                "subject": heir.name,
-                "what": f"{plan.former.name} is to hand over to {heir.name}",
+                "subject": target.name,
+                "what": f"{plan.former.name} is to hand over to {target.name}",
                 "why": why,
                 "term": plan.term,
                 "rejected": plan.rejected,
             }
         )
         with trio.move_on_after(PATIENCE_SUPPORTS * node.stats()["support_ms"] / 1_000):
-            while left := [group for group in node.status() if group.leader != heir.node]:
+            while left := [group for group in node.status() if group.leader != target.node]:
                 self._check_unrivalled(plan)
                 for group in left:
-                    wish = HandOver(group.id, group.term, heir.node)
+                    wish = HandOver(group.id, group.term, target.node)
                     if group.leader == node.id:
                         self.heard(wish)
                     elif group.leader:
@@ -114,7 +114,7 @@ class Switcher:
             await node.barrier(SYSTEM_GROUP)
             return
         hint = "`phantomdb ha list` shows who leads."
-        raise UnknownOutcome(f"{heir.name} has not taken over in time, and still may", hint=hint)
+        raise UnknownOutcome(f"{target.name} has not taken over in time, and still may", hint=hint)
 
     def _check_unrivalled(self, plan: Switchover) -> None:
         """Give up once a later term has another primary: two who insist would never end."""
@@ -132,8 +132,8 @@ class Switcher:
         """Grant such requests, for ever."""
         async for wish in self._wishes:
             terms = {group.id: group.term for group in self._node.status()}
-            if terms.get(wish.group) == wish.term and wish.heir in self._node.members:
-                await self._node.leave(wish.group, wish.heir)
+            if terms.get(wish.group) == wish.term and wish.target in self._node.members:
+                await self._node.leave(wish.group, wish.target)
 
     async def look(self) -> None:
         """Do what is due without anybody asking; raises `PhantomError`."""
@@ -142,12 +142,12 @@ class Switcher:
             return
         if SYSTEM_GROUP in led and self._is_due(known.scheduled):
             await self._keep_schedule()
-        elif led and own.shuns_leading and (heir := self.heir()):
+        elif led and own.shuns_leading and (target := self.transfer_target()):
             if SYSTEM_GROUP in led:
                 plan = self.plan(leader=own.name, candidate="")
                 await self.carry_out(plan, f"{own.name} is tagged nofailover")
             else:
-                await self._node.leave(led[0], heir)
+                await self._node.leave(led[0], target)
 
     def _is_due(self, scheduled: Mapping[str, str]) -> bool:
         return bool(scheduled) and datetime.fromisoformat(scheduled["at"]) <= self._node.now()

@@ -1,7 +1,7 @@
 """Requests of operators and their tools.
 
 ```text
-door      from a request to its answer: the route, who asks, what an error becomes
+listener      from a request to its answer: the route, who asks, what an error becomes
 calls     what a route gets and gives
 login     who somebody is, and what it may do
 patroni   Patroni's paths: the cluster, its history, switchovers, restarts

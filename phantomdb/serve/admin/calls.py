@@ -1,4 +1,4 @@
-"""What a route of the admin door gets and gives."""
+"""What a route of the admin API gets and gives."""
 
 import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence

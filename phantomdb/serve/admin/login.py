@@ -1,7 +1,7 @@
-"""Who somebody is at the admin door, and what it may do.
+"""Who somebody is at the admin API, and what it may do.
 
 - It is a role of SQL, proved by its password (Basic), a token (Bearer) or a client certificate.
-- Who shows none of these is the superuser where the door of SQL would take its word for that.
+- Who shows none of these is the superuser where the listener of SQL would take its word for that.
 - What it may do follows from its memberships, which are looked up at each request.
 - Of a token only its hash is kept. It ends with its time, and with its role.
 """

@@ -73,7 +73,7 @@ class Starting:
         return await self._network.ask(address, message)
 
     def serve(self) -> None:
-        """Answer others from now on, as the peer door does."""
+        """Answer others from now on, as the peer listener does."""
         self._network.nodes[self.peer] = self
 
 

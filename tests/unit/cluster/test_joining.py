@@ -23,7 +23,7 @@ class Core:
     charter: ClassVar = messages.encode(FORM)
 
 
-async def test_a_directory_that_was_formed_before_is_opened_and_answers_with_its_charter() -> None:
+async def test_a_formed_directory_opens_and_answers_with_its_bootstrap_record() -> None:
     core: Any = Core()
     nothing: Any = None
     joining = Joining(nothing, random.Random(0), lambda: core, nothing)

@@ -44,7 +44,7 @@ def membership() -> tuple[Membership, Core]:
     return Membership(core, OWN), core
 
 
-def test_the_formation_names_all_and_each_node_knows_its_own_doors() -> None:
+def test_the_formation_names_all_and_each_node_knows_its_own_listeners() -> None:
     known, _ = membership()
     assert list(known.members.values()) == [FIRST, SECOND]
     assert known.own == FIRST, "its name is the one that it was formed with"

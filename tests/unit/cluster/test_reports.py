@@ -112,7 +112,7 @@ def test_what_is_no_message_is_said_and_changes_nothing(
     assert hearing.reports.replicas(FOLLOWED) == (8, {2: 7})
 
 
-def test_a_message_of_another_door_is_passed_over(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_message_of_another_listener_is_passed_over(caplog: pytest.LogCaptureFixture) -> None:
     probe = messages.encode(Probe(b"", b"", 1, 1))
     Hearing(Core(2, FOLLOWED)).control.received(ControlReceived(3, probe))
     assert not caplog.records

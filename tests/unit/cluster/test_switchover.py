@@ -33,7 +33,7 @@ class Gateway:
         wish = messages.decode(message)
         assert isinstance(wish, HandOver)
         if self.groups[wish.group].term == wish.term:
-            self.groups[wish.group] = a_group(wish.group, leader=wish.heir, term=wish.term + 1)
+            self.groups[wish.group] = a_group(wish.group, leader=wish.target, term=wish.term + 1)
 
     def stats(self) -> dict[str, int]:
         return {"support_ms": 1_000}
@@ -64,17 +64,17 @@ async def test_of_two_one_is_carried_out_and_the_other_takes_nothing_back(
     configured: Any = None
     done, refused = [], []
 
-    async def switch(heir: int) -> None:
-        plan = Switchover(member(1), 1, member(heir), {})
+    async def switch(target: int) -> None:
+        plan = Switchover(member(1), 1, member(target), {})
         try:
             await Switcher(node, roster, configured).carry_out(plan, "it was asked for")
-            done.append(heir)
+            done.append(target)
         except NoSwitchover as error:
             refused.append(error.message)
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(switch, 2)
         nursery.start_soon(switch, 3)
-    [heir] = done
-    assert refused == [f"n{heir} has become the leader meanwhile"]
-    assert [(group.leader, group.term) for group in node.status()] == [(heir, 2)] * 2
+    [target] = done
+    assert refused == [f"n{target} has become the leader meanwhile"]
+    assert [(group.leader, group.term) for group in node.status()] == [(target, 2)] * 2

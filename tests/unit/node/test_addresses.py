@@ -5,7 +5,7 @@ import pytest
 from phantomdb.base.errors import UsageError
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import Address
-from phantomdb.node.doors.addresses import advertised, check_reachable
+from phantomdb.node.listeners.addresses import advertised, check_reachable
 
 HERE = Address("127.0.0.1", 1)
 SETTINGS = NodeSettings("d", "n1", 1, 1, (), (HERE,), (HERE,), HERE)
@@ -44,7 +44,7 @@ def test_where_others_come_they_must_show_who_they_are(host: str) -> None:
         ("0.0.0.0:5", None, [], "box:5"),
         ("[::]:5", None, [], "box:5"),
         ("0.0.0.0:5", None, ["n1.example:5", "own.example:5"], "own.example:5"),
-        # Other doors are on the same host.
+        # Other listeners are on the same host.
         ("0.0.0.0:6", None, ["n1.example:5", "own.example:5"], "own.example:6"),
         # Three nodes on one machine tell themselves apart by their ports.
         ("[::]:6", None, ["own.example:5", "own2.example:6"], "own2.example:6"),

@@ -17,8 +17,8 @@ from phantomdb.base.world import Address
 from phantomdb.certificates import folders
 from phantomdb.certificates.signing import Authority
 from phantomdb.core import Security
-from phantomdb.node.doors import certificates as certificates_module
-from phantomdb.node.doors.certificates import Certificates
+from phantomdb.node.listeners import certificates as certificates_module
+from phantomdb.node.listeners.certificates import Certificates
 
 HERE = Address("127.0.0.1", 1)
 SETTINGS = NodeSettings("d", "n1", 1, 1, (), (HERE,), (HERE,), HERE)

@@ -8,7 +8,7 @@ import trio
 
 from phantomdb.core import events
 from phantomdb.core.session_events import PlanWanted
-from phantomdb.node.events import DoorEvents, Events
+from phantomdb.node.events import Events, ListenerEvents
 
 
 class Told:
@@ -31,10 +31,10 @@ def told() -> Told:
     return Told()
 
 
-def doors(told: Told, clients_gone: trio.Event | None = None) -> DoorEvents:
+def listeners(told: Told, clients_gone: trio.Event | None = None) -> ListenerEvents:
     stopping: Any = SimpleNamespace(clients_gone=clients_gone)
-    return DoorEvents(
-        told.who("doors", "tell"),
+    return ListenerEvents(
+        told.who("listeners", "tell"),
         told.who("greetings", "heard"),
         stopping,
         told.who("admin", "asked"),
@@ -46,16 +46,18 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
     who = told.who
     left = events.TablesLeft()
     all_of_them = Events(
-        doors(told),
+        listeners(told),
         who("links", "came", "went"),
         who("decisions", "wanted", "gone"),
         who("elections", "due"),
         who("control", "received"),
-        leftovers=SimpleNamespace(has_more=lambda: told.did.append(("leftovers", left))),
+        orphaned_schemas=SimpleNamespace(
+            has_more=lambda: told.did.append(("orphaned_schemas", left))
+        ),
         disks=who("disks", "changed"),
         disk_log=who("disk log", "changed"),
         roster=SimpleNamespace(linked=lambda _: None),
-        chronicle=SimpleNamespace(look=lambda: None),
+        event_history=SimpleNamespace(look=lambda: None),
     )
     disk = events.DiskChanged("none", 1, 20, 5)
     wants = events.SessionWants(3, PlanWanted(1, b""))
@@ -65,10 +67,10 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         ("links", events.LinkUp(2, b"n")),
         ("links", events.LinkDown(2, b"n", "why")),
         ("decisions", wants),
-        ("leftovers", left),
+        ("orphaned_schemas", left),
         ("greetings", first),
-        ("doors", events.DoorFull(1)),
-        ("doors", events.AcceptFailed(1, "why")),
+        ("listeners", events.DoorFull(1)),
+        ("listeners", events.AcceptFailed(1, "why")),
     ]
     for _, event in concerned:
         all_of_them.take(event)
@@ -100,7 +102,7 @@ def test_nodes_that_do_not_believe_each_other_are_a_line(
     dialled: bool,  # noqa: FBT001 - pytest gives it by name
     whence: str,
 ) -> None:
-    doors(told).take(events.Distrusted("10.0.0.7:7400", dialled, "the certificate has expired"))
+    listeners(told).take(events.Distrusted("10.0.0.7:7400", dialled, "the certificate has expired"))
     [record] = caplog.records
     assert record.getMessage() == (
         f"a link {whence} 10.0.0.7:7400 has come to nothing: the certificate has expired"
@@ -109,10 +111,10 @@ def test_nodes_that_do_not_believe_each_other_are_a_line(
 
 async def test_that_the_last_client_has_gone_is_known(told: Told) -> None:
     gone = trio.Event()
-    doors(told, gone).take(events.ClientsGone())
+    listeners(told, gone).take(events.ClientsGone())
     assert gone.is_set()
 
 
 def test_before_there_is_a_core_it_tells_nothing(told: Told) -> None:
     with pytest.raises(AssertionError, match="before there is a core"):
-        doors(told).take(events.BecameLeader(1, 5))
+        listeners(told).take(events.BecameLeader(1, 5))

@@ -11,8 +11,8 @@ import trio.testing
 from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.base.world import Address
 from phantomdb.cluster.formation import Self
-from phantomdb.cluster.leftovers import Leftovers
 from phantomdb.cluster.membership import Membership
+from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.core.rows import Row, RowSpan
 from phantomdb.node.housekeeping import HOUSEKEEPING_S, Housekeeper
 
@@ -49,7 +49,7 @@ def core() -> Core:
 def keeper(core: Core) -> Housekeeper:
     node: Any = core
     own = Self(b"", "n1", Address("p", 1), Address("q", 2), Address("r", 3))
-    return Housekeeper(Membership(node, own), Leftovers(node, frozenset))
+    return Housekeeper(Membership(node, own), OrphanedSchemas(node, frozenset))
 
 
 async def keep(house: Housekeeper, turns: float) -> None:

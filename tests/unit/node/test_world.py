@@ -12,10 +12,10 @@ HERE = Address("127.0.0.1", 0)
 
 
 def test_an_address_in_use_is_refused() -> None:
-    door = RealNetwork().bind(HERE)
+    listener = RealNetwork().bind(HERE)
     with pytest.raises(OSError, match="in use"):
-        RealNetwork().bind(door.address)
-    door.close()
+        RealNetwork().bind(listener.address)
+    listener.close()
 
 
 def test_systemd_hears_with_the_ready_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -30,25 +30,25 @@ def test_systemd_hears_with_the_ready_line(tmp_path: Path, monkeypatch: pytest.M
     assert (tmp_path / "line").read_text() == "ready\n"
 
 
-def test_a_door_that_was_given_away_is_not_closed_here() -> None:
-    door = RealNetwork().bind(HERE)
-    taken = socket.socket(fileno=door.detach())
-    door.close()
-    assert taken.getsockname() == ("127.0.0.1", door.address.port)
+def test_a_listener_that_was_given_away_is_not_closed_here() -> None:
+    listener = RealNetwork().bind(HERE)
+    taken = socket.socket(fileno=listener.detach())
+    listener.close()
+    assert taken.getsockname() == ("127.0.0.1", listener.address.port)
     taken.close()
 
 
-def test_a_socket_of_the_file_system_is_for_its_user_and_goes_with_its_door(
+def test_a_socket_of_the_file_system_is_for_its_user_and_goes_with_its_listener(
     tmp_path: Path,
 ) -> None:
     path = tmp_path / ".s.PGSQL.5432"
-    door = RealNetwork().bind_path(path)
+    listener = RealNetwork().bind_path(path)
     assert stat.S_ISSOCK(path.stat().st_mode)
     assert stat.S_IMODE(path.stat().st_mode) == 0o700
     with pytest.raises(OSError, match="in use"):
         RealNetwork().bind_path(path)
-    assert door.name == str(path)
-    door.close()
+    assert listener.name == str(path)
+    listener.close()
     assert not path.exists()
 
 

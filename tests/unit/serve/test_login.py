@@ -1,4 +1,4 @@
-"""Who guesses passwords at the admin door gets one try a second."""
+"""Who guesses passwords at the admin API gets one try a second."""
 
 from phantomdb.serve.admin.login import APART_S, FREE_GUESSES, REMEMBERED_S, Guesses
 

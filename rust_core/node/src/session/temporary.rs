@@ -4,7 +4,7 @@
 //!   a former life for its own, and whoever clears up knows whom to ask.
 //! - It lasts as long as its session. Where it goes before, since everybody has given the node up, the session has
 //!   ended: it learns of that before anything else, and its client with it.
-//! - What a session leaves is dropped by the control plane (`phantomdb/cluster/leftovers.py`).
+//! - What a session leaves is dropped by the control plane (`phantomdb/cluster/orphaned_schemas.py`).
 
 use minicbor::Encoder;
 use phantom_base::{Error, Severity, sqlstate};

@@ -1,8 +1,7 @@
-"""What others are told of where this node's doors are, and which addresses it may listen on.
+"""The addresses that a node may listen on, and those that it advertises.
 
-A door may listen on all addresses of the machine (`0.0.0.0`, `[::]`): others cannot dial that. They
-are told what `--advertise-..` says; else the host of the entry of the `--join` list that is this
-machine's; else the machine's name.
+Others cannot dial a wildcard address (`0.0.0.0`, `[::]`). In its place the node advertises the
+`--advertise-..` option, or else the host of its own `--join` entry, or else its host name.
 """
 
 from collections.abc import Callable, Sequence
@@ -41,7 +40,7 @@ def advertised(
     is_own: Callable[[str], bool],
     host_name: Callable[[], str],
 ) -> Address:
-    """Return what others are told of a door that listens on `bound`.
+    """Return what others are told of a listener that listens on `bound`.
 
     `is_own` says whether a host is this machine; `host_name` gives its name.
     """

@@ -45,7 +45,7 @@ def why_elected(former: str, state: str, *, was_left: bool) -> str:
     return f"{former} was not heard for as long as its lease lasts: it was paused, or cut off"
 
 
-class Chronicle:
+class EventHistory:
     """Sees transitions, and writes them down."""
 
     def __init__(self, node: Node, roster: Roster) -> None:
@@ -57,7 +57,7 @@ class Chronicle:
         self._leader, self._term, self._led_at = 0, 0, trio.current_time()
         self._is_lost = False
         #: Elections until then that a leader had asked for.
-        self._bequests = 0
+        self._transfers = 0
 
     def look(self) -> None:
         """Note what has changed since the last look."""
@@ -72,17 +72,17 @@ class Chronicle:
         if self._is_lost:
             why = f"there is a leader after {without_s:.0f} s without one"
             self._note("quorum", own.name, "has a quorum again", why)
-        bequests = stats["elections_by_handover"] + stats["elections_by_farewell"]
+        transfers = stats["elections_by_handover"] + stats["elections_by_farewell"]
         if is_new := system.leader == own.node and system.term != self._term:
             why = "it has won the first election since its start"
             if self._leader == own.node:
                 why = "it had lost its majority, and was elected again"
             elif self._leader:
                 former = self._roster.member(self._leader)
-                why = why_elected(former.name, former.state, was_left=bequests > self._bequests)
+                why = why_elected(former.name, former.state, was_left=transfers > self._transfers)
             self._note("primary", own.name, "is the primary", why)
         self._leader, self._term, self._led_at = system.leader, system.term, trio.current_time()
-        self._is_lost, self._bequests = False, bequests
+        self._is_lost, self._transfers = False, transfers
         for member in self._roster.members():
             if member.state == "starting" or member.report is None:
                 continue

@@ -17,7 +17,7 @@ ROUNDS = 3
 
 
 @dataclass(frozen=True)
-class Door:
+class Endpoint:
     """A port, and the processes that serve behind it."""
 
     port: int
@@ -25,50 +25,50 @@ class Door:
 
 
 @contextmanager
-def peer_door(**settings: str) -> Iterator[Door]:
+def peer_endpoint(**settings: str) -> Iterator[Endpoint]:
     """Run PostgreSQL 15 as it promises what we do: every commit is fsynced."""
     assert has_postgres(), "PostgreSQL 15 is the peer: ci/setup installs it, and root starts it"
     with postgres_server(**DURABLE, max_connections="100", **settings) as peer:
-        yield Door(peer.port, [peer.pid])
+        yield Endpoint(peer.port, [peer.pid])
 
 
 @contextmanager
-def three_doors(directory: Path) -> Iterator[tuple[Door, Door]]:
+def three_endpoints(directory: Path) -> Iterator[tuple[Endpoint, Endpoint]]:
     """Run three nodes, and give the leader of the rows and a follower."""
     with running_cluster(directory) as three:
         leader = leader_of(three, ROWS_GROUP)
         follower = next(node for node in three.nodes if node is not leader)
         pids = [node.pid for node in three.nodes]
-        yield Door(leader.pg.port, pids), Door(follower.pg.port, pids)
+        yield Endpoint(leader.pg.port, pids), Endpoint(follower.pg.port, pids)
 
 
 @contextmanager
-def one_door(directory: Path) -> Iterator[Door]:
+def one_endpoint(directory: Path) -> Iterator[Endpoint]:
     """Run one node alone."""
     with running_cluster(directory, nodes=1) as one:
         [alone] = one.nodes
-        yield Door(alone.pg.port, [alone.pid])
+        yield Endpoint(alone.pg.port, [alone.pid])
 
 
-def connect(door: Door) -> psycopg.Connection:
+def connect(endpoint: Endpoint) -> psycopg.Connection:
     """Open a connection in autocommit."""
     return psycopg.connect(
-        host="127.0.0.1", port=door.port, user="postgres", dbname="postgres", autocommit=True
+        host="127.0.0.1", port=endpoint.port, user="postgres", dbname="postgres", autocommit=True
     )
 
 
 def measure(
     benchmark: BenchmarkFixture,
-    doors: dict[str, Door],
+    endpoints: dict[str, Endpoint],
     what: str,
-    take: Callable[[Door], tuple[float, float]],
+    take: Callable[[Endpoint], tuple[float, float]],
 ) -> None:
-    """Take each door in turn, round by round, and print its row: rates, and CPU of each."""
-    taken: dict[str, list[tuple[float, float]]] = {name: [] for name in doors}
+    """Take each endpoint in turn, round by round, and print its row: rates, and CPU of each."""
+    taken: dict[str, list[tuple[float, float]]] = {name: [] for name in endpoints}
 
     def one_round() -> None:
-        for name in random.sample(list(doors), len(doors)):
-            taken[name].append(take(doors[name]))
+        for name in random.sample(list(endpoints), len(endpoints)):
+            taken[name].append(take(endpoints[name]))
 
     benchmark.pedantic(one_round, rounds=ROUNDS, iterations=1)
     cells = {

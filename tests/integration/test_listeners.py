@@ -1,4 +1,4 @@
-"""The three doors: how sessions begin, and what comes that no client, peer or browser sends.
+"""The three listeners: how sessions begin, and what comes that no client, peer or browser sends.
 
 Each connection is refused, answered or ended by itself, and the node serves on.
 """
@@ -28,7 +28,7 @@ from phantomdb.client.processes import NodeProcess
 
 #: An encryption request: SSL and GSSAPI.
 SSL, GSS = struct.pack("!ii", 8, 80_877_103), struct.pack("!ii", 8, 80_877_104)
-#: How long a door may take to answer or to close, in seconds.
+#: How long a listener may take to answer or to close, in seconds.
 ANSWER_S = 45
 
 
@@ -106,7 +106,7 @@ def test_another_protocol_is_refused(node: NodeProcess, version: int) -> None:
     assert serves(node.pg.port)
 
 
-# Garbage at the three doors.
+# Garbage at the three listeners.
 
 _HELLO = startup(user="postgres", database="postgres")
 GARBAGE = [
@@ -155,10 +155,10 @@ LATER = [
 ]
 
 
-@pytest.mark.parametrize("door", ["pg", "peer", "admin"])
-def test_garbage_at_a_door_ends_its_connection_only(node: NodeProcess, door: str) -> None:
-    address: Address = getattr(node, door)
-    drawn = random.Random(door)
+@pytest.mark.parametrize("listener", ["pg", "peer", "admin"])
+def test_garbage_at_a_listener_ends_its_connection_only(node: NodeProcess, listener: str) -> None:
+    address: Address = getattr(node, listener)
+    drawn = random.Random(listener)
     parts = [*GARBAGE, *(drawn.randbytes(drawn.randrange(1, 3_000)) for _ in range(50))]
     for part in parts:
         with socket.create_connection((address.host, address.port), timeout=ANSWER_S) as sock:
@@ -210,7 +210,9 @@ def test_a_message_beyond_the_limit_is_refused_before_it_is_read(node: NodeProce
         assert frontend.rest().error["S"] == "FATAL"
 
 
-def test_a_message_that_says_it_is_huge_takes_no_memory_at_the_peer_door(node: NodeProcess) -> None:
+def test_a_message_that_says_it_is_huge_takes_no_memory_at_the_peer_listener(
+    node: NodeProcess,
+) -> None:
     with socket.create_connection(("127.0.0.1", node.peer.port), timeout=ANSWER_S) as sock:
         sock.sendall(struct.pack("!I", (1 << 20) + 1))
         assert drain(sock) == b""
@@ -240,7 +242,7 @@ def test_messages_that_nobody_sends_end_a_link_of_peers(node: NodeProcess, value
     assert serves(node.pg.port)
 
 
-def test_the_admin_door_answers_one_request_after_the_other(node: NodeProcess) -> None:
+def test_the_admin_api_answers_one_request_after_the_other(node: NodeProcess) -> None:
     request = b"%b HTTP/1.1\r\nHost: h\r\n\r\n"
     with socket.create_connection(("127.0.0.1", node.admin.port), timeout=ANSWER_S) as sock:
         for path, status in [(b"GET /liveness", 200), (b"GET /readiness", 200), (b"GET /x", 404)]:
@@ -252,7 +254,7 @@ def test_the_admin_door_answers_one_request_after_the_other(node: NodeProcess) -
         assert drain(sock).startswith(b"HTTP/1.1 400")
 
 
-def test_a_head_beyond_the_limit_is_refused_at_the_admin_door(node: NodeProcess) -> None:
+def test_a_head_beyond_the_limit_is_refused_at_the_admin_api(node: NodeProcess) -> None:
     with socket.create_connection(("127.0.0.1", node.admin.port), timeout=ANSWER_S) as sock:
         with suppress(OSError):  # It may have had enough before all was sent.
             sock.sendall(b"GET /" + b"a" * 60_000 + b" HTTP/1.1\r\nHost: h\r\n\r\n")

@@ -48,7 +48,7 @@ class Absences:
         return frozenset(it for it in away if now - self._since[it] >= GIVEN_UP_S)
 
 
-class Leftovers:
+class OrphanedSchemas:
     """Drops what sessions have left."""
 
     def __init__(self, node: Node, connected: Callable[[], Collection[int]]) -> None:

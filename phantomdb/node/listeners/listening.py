@@ -15,7 +15,7 @@ from typing import Self
 
 from phantomdb.base.errors import InUse, UsageError
 from phantomdb.base.settings import NodeSettings, Slots
-from phantomdb.base.world import Address, Door, World
+from phantomdb.base.world import Address, Listener, World
 from phantomdb.core.events import AcceptFailed, DoorFull
 
 logger = logging.getLogger(__name__)
@@ -26,16 +26,16 @@ class PortInUse(InUse):
 
 
 @dataclass(frozen=True, slots=True)
-class Doors:
+class Listeners:
     """Listening sockets; the first of each kind is the one that others are told of."""
 
-    peers: tuple[Door, ...]
-    clients: tuple[Door, ...]
-    readers: tuple[Door, ...]
-    admin: Door
+    peers: tuple[Listener, ...]
+    clients: tuple[Listener, ...]
+    readers: tuple[Listener, ...]
+    admin: Listener
 
     @property
-    def by_kind(self) -> list[tuple[Door, ...]]:
+    def by_kind(self) -> list[tuple[Listener, ...]]:
         """All of them, in the reactor's order."""
         return [self.peers, self.clients, self.readers, (self.admin,)]
 
@@ -43,9 +43,9 @@ class Doors:
     def open(cls, settings: NodeSettings, world: World) -> Self:
         """Listen on all; raises `UsageError`, `PortInUse`."""
         network = world.network
-        opened: list[Door] = []
+        opened: list[Listener] = []
 
-        def bind(address: Address) -> Door:
+        def bind(address: Address) -> Listener:
             with _refusals(address):
                 opened.append(network.bind(address))
             return opened[-1]
@@ -61,18 +61,18 @@ class Doors:
             readers = (bind(settings.listen_pg_read),) if settings.listen_pg_read else ()
             admin = bind(settings.listen_admin)
         except BaseException:
-            for door in opened:
-                door.close()
+            for listener in opened:
+                listener.close()
             raise
         return cls(tuple(peers), tuple(clients), readers, admin)
 
     def close(self) -> None:
         """Close all that are still open; connections live on."""
-        for door in chain(*self.by_kind):
-            door.close()
+        for listener in chain(*self.by_kind):
+            listener.close()
 
     def tell(self, event: DoorFull | AcceptFailed) -> None:
-        """Say what a door of the reactor's has trouble with."""
+        """Say what a listener of the reactor's has trouble with."""
         name = [*chain(*self.by_kind)][event.door].name
         if isinstance(event, DoorFull):
             logger.warning("%s has no room for more connections: they wait", name)

@@ -48,7 +48,7 @@ _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
 )
 
 
-class AdminDoor:
+class AdminApi:
     """Answers what the reactor does not."""
 
     def __init__(

@@ -8,7 +8,7 @@ import trio
 import trio.testing
 
 from phantomdb.base.errors import NoLeader
-from phantomdb.cluster.leftovers import GIVEN_UP_S, Absences, Leftovers, is_left
+from phantomdb.cluster.orphaned_schemas import GIVEN_UP_S, Absences, OrphanedSchemas, is_left
 from phantomdb.core.node import TemporarySchema
 
 
@@ -77,21 +77,21 @@ async def test_the_leader_of_the_rows_clears_up_for_a_node_that_does_not_come_ba
 ) -> None:
     del autojump_clock
     core: Any = Core([schema(1, 1), schema(1, 2, lives=True), schema(2, 5), schema(3, 1)])
-    leftovers = Leftovers(core, lambda: {3})
-    await leftovers.drop()
+    orphaned_schemas = OrphanedSchemas(core, lambda: {3})
+    await orphaned_schemas.drop()
     left = {"pg_temp_1_2_7", "pg_temp_2_5_7", "pg_temp_3_1_7"}
     assert core.schemas.keys() == left
     core.leads = []
     for _ in range(int(GIVEN_UP_S / 5)):
         await trio.sleep(5)
-        await leftovers.drop()
+        await orphaned_schemas.drop()
     assert core.schemas.keys() == left, "another does it"
     core.leads = [2]
     core.held = {"pg_temp_2_5_7"}
     with pytest.raises(NoLeader):
-        await leftovers.drop()
+        await orphaned_schemas.drop()
     core.held = set()
-    await leftovers.drop()
+    await orphaned_schemas.drop()
     assert core.schemas.keys() == left - {"pg_temp_2_5_7"}
 
 
@@ -99,7 +99,7 @@ async def test_what_cannot_go_holds_up_nothing_else() -> None:
     core: Any = Core([schema(1, life) for life in (1, 2, 3)])
     core.held = {"pg_temp_1_1_7"}
     with pytest.raises(NoLeader):
-        await Leftovers(core, lambda: {2, 3}).drop()
+        await OrphanedSchemas(core, lambda: {2, 3}).drop()
     assert core.schemas.keys() == core.held
 
 
@@ -108,10 +108,10 @@ async def test_who_waits_hears_of_the_next_session_that_ends(
 ) -> None:
     del autojump_clock
     core: Any = Core([])
-    leftovers = Leftovers(core, frozenset)
-    leftovers.has_more()
-    await leftovers.wait()
-    await leftovers.drop()
+    orphaned_schemas = OrphanedSchemas(core, frozenset)
+    orphaned_schemas.has_more()
+    await orphaned_schemas.wait()
+    await orphaned_schemas.drop()
     with trio.move_on_after(5) as waits:
-        await leftovers.wait()
+        await orphaned_schemas.wait()
     assert waits.cancelled_caught
