@@ -675,3 +675,31 @@ CREATE TABLE buds (a int, FOREIGN KEY (a) REFERENCES plants NOT VALID, CHECK (a 
 SELECT conname, convalidated FROM pg_constraint WHERE conrelid = 'buds'::regclass ORDER BY 1
 
 DROP TABLE buds, leaves, plants
+
+# A table that both references and is referenced.
+
+CREATE TABLE region (id int PRIMARY KEY)
+
+CREATE TABLE depot (id int PRIMARY KEY, region int REFERENCES region, note text)
+
+CREATE TABLE shelf_of_depot (id int PRIMARY KEY, depot int REFERENCES depot ON UPDATE CASCADE)
+
+INSERT INTO region VALUES (1), (2)
+
+INSERT INTO depot VALUES (7, 1)
+
+INSERT INTO shelf_of_depot VALUES (1, 7)
+
+UPDATE depot SET region = 2 RETURNING *
+
+UPDATE depot SET region = 3
+
+INSERT INTO depot VALUES (7, 1, 'a') ON CONFLICT (id) DO UPDATE SET note = excluded.note RETURNING *
+
+INSERT INTO depot VALUES (7, 3) ON CONFLICT (id) DO UPDATE SET region = excluded.region
+
+UPDATE depot SET id = 8, region = 1 RETURNING *
+
+SELECT * FROM shelf_of_depot
+
+DROP TABLE shelf_of_depot, depot, region

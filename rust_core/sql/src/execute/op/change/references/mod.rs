@@ -22,7 +22,7 @@ use crate::bound::{Dependent, IndexFormulas, LockStrength, Query, WhenTaken};
 use crate::catalog::{Column, ForeignKey, Index, Referential, Table};
 use crate::execute::entries::Holder;
 use crate::execute::foreign::{
-    ParentKey, is_deferred, missing_parent, mixed_nulls, still_referenced,
+    Concerns, ParentKey, is_deferred, missing_parent, mixed_nulls, still_referenced,
 };
 use crate::execute::memory::Reservation;
 use crate::execute::op::{Operator, Progress, StepContext, Writer};
@@ -76,6 +76,8 @@ pub(in crate::execute) struct References {
     target: u32,
     /// The tables of the statement, those among them that foreign keys connect.
     tables: Map<u32, Arc<Table>>,
+    /// Whether the statement can change a referenced key. Only then are the referencing tables bound.
+    affects_children: bool,
     /// What their indexes are over that is no column.
     formulas: Arc<[IndexFormulas]>,
     /// What holds of rows that follow others, by their tables.
@@ -113,9 +115,11 @@ impl References {
     ) -> Self {
         let keys = tables.iter().flat_map(|table| &table.foreign_keys);
         let deferred = keys.filter(|key| defers && is_deferred(key, &query.switched));
+        let target = tables.first().expect("a write has a table");
         Self {
             writer,
-            target: tables.first().expect("a write has a table").oid,
+            target: target.oid,
+            affects_children: Concerns::of(target, &query.command).children,
             tables: tables.iter().map(|table| (table.oid, Arc::clone(table))).collect(),
             formulas: Arc::clone(formulas),
             dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
@@ -212,7 +216,9 @@ impl References {
                 }
             }
         }
-        let Some(old) = &changed.old else { return Ok(()) };
+        let Some(old) = changed.old.as_ref().filter(|_| self.affects_children) else {
+            return Ok(());
+        };
         let mut searches = Vec::new();
         for child in &table.referenced_by {
             for (at, foreign_key) in self.table(*child)?.foreign_keys.iter().enumerate() {
