@@ -107,3 +107,11 @@ SELECT n FROM lengths WHERE i = '720:00'
 CREATE TABLE clocks (t time(2), ts timestamp(3), u interval second(2), v interval day to second)
 
 SELECT * FROM clocks
+
+# The sign of TZH, also where a separator of the template could take it.
+
+SELECT to_timestamp('2021-06-05 10:20' || zone, 'YYYY-MM-DD HH24:MI TZH:TZM') FROM unnest(ARRAY[' -04', ' +04', '-04', ' 04', '  -04:15', ' -00:45', ' +00:45', ' - 04']) zone
+
+SELECT to_timestamp('2021 -10', 'YYYY TZH'), to_timestamp('2021 -10', 'YYYY  TZH'), to_timestamp('2021-10', 'YYYY-TZH'), to_timestamp('2021--10', 'YYYY-TZH')
+
+SELECT to_timestamp('-0230 2021', 'TZHTZM YYYY'), to_timestamp('2021 30 -02', 'YYYY TZM TZH'), to_timestamp('2021 30', 'YYYY TZM')

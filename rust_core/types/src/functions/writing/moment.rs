@@ -301,10 +301,13 @@ struct Read {
     second_of_day: i64,
     micros: i64,
     is_before_christ: bool,
-    offset: Option<i32>,
+    /// The magnitude of the offset from UTC, if the text has one.
+    offset_s: Option<i32>,
+    is_west: bool,
 }
 
 struct Reader<'a> {
+    whole: &'a str,
     rest: &'a str,
     /// Characters that were passed over and are not of the template yet.
     skipped: i64,
@@ -353,6 +356,15 @@ impl Reader<'_> {
             .with_detail("The given value did not match any of the allowed values for this field."))
     }
 
+    /// Reads the sign of a zone offset and returns whether it is a minus. A separator of the template may have
+    /// consumed the minus already; it counts if more characters were skipped than the template has.
+    fn read_zone_sign(&mut self) -> bool {
+        if let Some(rest) = self.rest.strip_prefix(['-', '+']) {
+            return std::mem::replace(&mut self.rest, rest).starts_with('-');
+        }
+        self.skipped > 0 && self.whole[..self.whole.len() - self.rest.len()].ends_with('-')
+    }
+
     /// Passes over blanks, which stand for characters of the template that follow.
     fn skip_blanks(&mut self) {
         let blanks = self.rest.len() - self.rest.trim_start().len();
@@ -392,7 +404,7 @@ fn full_year(year: i64, digits: usize) -> i64 {
 }
 
 fn read(text: &str, template: &str) -> Result<Read> {
-    let mut reader = Reader { rest: text, skipped: 0 };
+    let mut reader = Reader { whole: text, rest: text, skipped: 0 };
     reader.skip_blanks();
     let mut read = Read::default();
     let pieces = pieces(template);
@@ -472,15 +484,13 @@ impl Read {
                 reader.number("D", 1, is_last)?;
             }
             Field::ZoneHour => {
-                let is_west = reader.rest.starts_with('-');
-                reader.rest = reader.rest.trim_start_matches(['-', '+']);
+                self.is_west = reader.read_zone_sign();
                 let hours = reader.number("TZH", 2, false)? as i32;
-                self.offset = Some(hours * if is_west { -3600 } else { 3600 });
+                self.offset_s = Some(hours * 3600 + self.offset_s.unwrap_or(0) % 3600);
             }
             Field::ZoneMinute => {
                 let minutes = reader.number("TZM", 2, false)? as i32;
-                let offset = self.offset.unwrap_or(0);
-                self.offset = Some(offset + minutes * if offset < 0 { -60 } else { 60 });
+                self.offset_s = Some(self.offset_s.unwrap_or(0) / 3600 * 3600 + minutes * 60);
             }
             _ => return Err(Error::unsupported(format!("reading {field:?} by a template"))),
         }
@@ -558,7 +568,7 @@ pub(crate) const TO_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
     let civil = Civil::of_micros(time);
     let Civil { year, month, day, .. } = Civil::of_days(days);
     let local = Civil { year, month, day, ..civil };
-    let instant = match read.offset {
+    let instant = match read.offset_s.map(|seconds| if read.is_west { -seconds } else { seconds }) {
         Some(offset) => crate::datetime::instant_of_civil(&local, offset),
         None => instant_of_local(&local, &cx.format.time_zone),
     };
