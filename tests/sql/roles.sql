@@ -262,3 +262,13 @@ DROP ROLE roles_bob
 SELECT count(*) FROM pg_roles WHERE rolname LIKE 'roles%'
 
 SELECT count(*) FROM pg_auth_members JOIN pg_roles r ON r.oid = roleid WHERE rolname NOT LIKE 'pg%'
+
+# The verifier of an empty password clears the password.
+
+CREATE ROLE blank PASSWORD 'something'
+
+ALTER ROLE blank PASSWORD 'SCRAM-SHA-256$4096:cGhhbnRvbS10ZXN0LXNhbHQ=$5wbxVakKNuH+oAvX6R5IwnAB/isVb9P6r9+5iiGEuI4=:WkdimmxfLa2k2bNtwvUtnUQ7FmA/nNpHo2IACBlDdmg='
+
+SELECT rolpassword FROM pg_authid WHERE rolname = 'blank'
+
+DROP ROLE blank

@@ -125,8 +125,9 @@ impl Verifier {
     }
 
     fn derived(password: &str, salt: &[u8], iterations: NonZeroU32) -> Self {
-        // As PostgreSQL has it: what cannot be prepared is taken as it is.
-        let prepared = stringprep::saslprep(password).unwrap_or(password.into());
+        // As PostgreSQL has it: what cannot be prepared, or would become empty, is taken as it is.
+        let prepared = stringprep::saslprep(password).ok().filter(|prepared| !prepared.is_empty());
+        let prepared = prepared.unwrap_or(password.into());
         let mut salted = [0; KEY_BYTES];
         let algorithm = pbkdf2::PBKDF2_HMAC_SHA256;
         pbkdf2::derive(algorithm, iterations, salt, prepared.as_bytes(), &mut salted);

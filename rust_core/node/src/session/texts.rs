@@ -51,8 +51,12 @@ impl Task {
             && let Password::Said(said) = password
         {
             let mut source = self.source.clone();
-            let kept = Verifier::read(said).unwrap_or_else(|| Verifier::of(said, source.draw()));
-            *password = Password::Kept(kept.to_string());
+            *password = Password::Kept(match Verifier::read(said) {
+                // Like `PASSWORD ''`, the verifier of an empty password clears the password.
+                Some(verifier) if verifier.is_of("") => String::new(),
+                Some(verifier) => verifier.to_string(),
+                None => Verifier::of(said, source.draw()).to_string(),
+            });
         }
         Ok(Arc::new(prepared))
     }
