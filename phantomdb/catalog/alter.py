@@ -35,6 +35,7 @@ from phantomdb.catalog.foreign_keys import (
     deferred,
     has_key_over,
     release,
+    release_defaults,
     validated,
     without_keys,
 )
@@ -223,6 +224,9 @@ class AlterTable:
             if kind in ("drop_column", "drop_constraint"):
                 views = _views_of(self.related, table, fields[0]) if kind == "drop_column" else []
                 remarks += _release(draft, now, kind, fields[0], cascades=cascades, views=views)
+            if kind == "drop_column":
+                gone = [it for it in self.related if changed.get(it.oid, it) is None]
+                _check_undrawn(draft, self.related, gone, f"column {fields[0]} of table {name}")
         decision = draft.decision(remarks)
         return replace(decision, objects=decision.objects | changed)
 
@@ -252,6 +256,14 @@ def _check_unread(related: Sequence[Table], table: Table, name: str) -> None:
             "cannot alter type of a column used by a view or rule",
             detail=f'rule _RETURN on view {view.name} depends on column "{name}"',
         )
+
+
+def _check_undrawn(
+    draft: Draft, related: Sequence[Table], sequences: Sequence[Table], what: str
+) -> None:
+    """Refuse to drop a column whose sequence is used by the default of another column."""
+    defaults = release_defaults(draft, related, sequences)
+    release(draft, (), what, lambda _: what, cascades=False, defaults=defaults)
 
 
 def _release(

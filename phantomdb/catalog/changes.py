@@ -32,7 +32,7 @@ from phantomdb.catalog.descriptors import (
     Table,
     decode_any,
 )
-from phantomdb.catalog.foreign_keys import MANY, Draft, NewForeignKey, release
+from phantomdb.catalog.foreign_keys import MANY, Draft, NewForeignKey, release, release_defaults
 from phantomdb.catalog.indexes import CreateIndex, DropIndex, NewIndex, RenameIndex
 from phantomdb.catalog.keys import FIRST_SET
 from phantomdb.catalog.roles import changes as roles
@@ -201,6 +201,7 @@ class Drop:
         lost = [(child, key) for child, key in lost if child.oid not in dropped]
         views = readers([*self.related, *self.there], list(dropped.values()))
         what = MANY if len(self.names) > 1 else f"{self.kind} {self.names[0]}"
+        gone = [*dropped.values(), *(it for it in self.related if it.oid in self.owned)]
         remarks += release(
             draft,
             lost,
@@ -208,6 +209,7 @@ class Drop:
             lambda key: f"table {dropped[key.parent].name}",
             cascades=self.cascades,
             views=[(it, f"{read.kind} {read.name}") for it, read in views],
+            defaults=release_defaults(draft, self.related, gone),
         )
         for table in dropped.values():
             draft.drop(table)

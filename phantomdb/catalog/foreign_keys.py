@@ -192,6 +192,30 @@ def has_key_over(table: Table, columns: Sequence[int]) -> bool:
     return set(columns) in [set(table.primary_key), *unique]
 
 
+def release_defaults(
+    draft: Draft, tables: Iterable[Table], gone: Sequence[Table]
+) -> list[tuple[str, str]]:
+    """Drop the defaults that name a relation in `gone`, except in tables that are in `gone` too.
+
+    Returns each default and the relation that it depends on, in words.
+    """
+    oids = {relation.oid for relation in gone}
+    staying = sorted({table.oid for table in tables} - oids)
+    released = []
+    for relation in gone:
+        literal = f"'{relation.oid}'::regclass"
+        for table in filter(None, map(draft.get, staying)):
+            columns = list(table.columns)
+            for at, column in enumerate(columns):
+                if isinstance(column.default, str) and literal in column.default:
+                    called = f"default value for column {column.name} of table {shown(table)}"
+                    released.append((called, f"{relation.kind} {shown(relation)}"))
+                    columns[at] = replace(column, default=None)
+            if tuple(columns) != table.columns:
+                draft.put(replace(table, columns=tuple(columns)))
+    return released
+
+
 def release(
     draft: Draft,
     dependent: Sequence[tuple[Table, ForeignKey]],
@@ -200,19 +224,23 @@ def release(
     *,
     cascades: bool,
     views: Sequence[tuple[Table, str]] = (),
+    defaults: Sequence[tuple[str, str]] = (),
 ) -> list[Remark]:
     """Drop foreign keys and views that stand in the way of something; returns what is told of that.
 
-    `views` come with what they read, in words. Raises `StillDependedOn` where they are to stay.
+    `views` come with what they read, in words; `defaults` are from `release_defaults`.
+    Raises `StillDependedOn` where they are to stay.
     """
-    if not dependent and not views:
+    if not dependent and not views and not defaults:
         return []
-    named = [f"constraint {key.name} on table {child.name}" for child, key in dependent]
+    named = [called for called, _ in defaults]
+    named += [f"constraint {key.name} on table {child.name}" for child, key in dependent]
     named += [f"view {shown(view)}" for view, _ in views]
     if not cascades:
         it = "them" if what == MANY else "it"
         message = f"cannot drop {what} because other objects depend on {it}"
-        on_what = [on(key) for _, key in dependent] + [read for _, read in views]
+        on_what = [relation for _, relation in defaults]
+        on_what += [on(key) for _, key in dependent] + [read for _, read in views]
         pairs = zip(named, on_what, strict=True)
         detail = "\n".join(f"{name} depends on {other}" for name, other in pairs)
         raise StillDependedOn(message, detail=detail, hint=CASCADE_HINT)

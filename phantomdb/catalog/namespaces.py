@@ -12,7 +12,14 @@ from phantomdb.base.errors import PhantomError, Remark
 from phantomdb.catalog.decisions import Decision, StillDependedOn, cascaded, skipped
 from phantomdb.catalog.descriptors import Descriptor, Enumeration, Namespace, Table
 from phantomdb.catalog.enumerations import release_type
-from phantomdb.catalog.foreign_keys import CASCADE_HINT, MANY, Draft, shown, without_keys
+from phantomdb.catalog.foreign_keys import (
+    CASCADE_HINT,
+    MANY,
+    Draft,
+    release_defaults,
+    shown,
+    without_keys,
+)
 from phantomdb.catalog.roles.access import Access
 from phantomdb.catalog.views import readers
 
@@ -186,12 +193,16 @@ class DropSchema:
         """Drop foreign keys that lead inside; returns what is told of all that goes."""
         oids = {table.oid for table in inside}
         gone, why = [], []
+        outside = [table for table in self.related if table.oid not in oids]
         for table in inside:
-            if table.sequence is not None and table.sequence.owner is not None:
-                continue  # It goes with its column.
             called = f"{table.kind} {table.schema}.{table.name}"
-            gone.append(called)
-            why.append(f"schema {table.schema}")
+            # An owned sequence goes with its column, unmentioned.
+            if table.sequence is None or table.sequence.owner is None:
+                gone.append(called)
+                why.append(f"schema {table.schema}")
+            for default, relation in release_defaults(draft, outside, [table]):
+                gone.append(default)
+                why.append(relation)
             for child, key in draft.references(table):
                 if child.oid not in oids:
                     gone.append(f"constraint {key.name} on table {shown(child)}")
@@ -201,7 +212,6 @@ class DropSchema:
             gone.append(f"view {shown(view)}")
             why.append(f"{read.kind} {shown(read)}")
             draft.drop(view)
-        outside = [table for table in self.related if table.oid not in oids]
         for of in self.types:
             gone.append(f"type {of.schema}.{of.name}")
             why.append(f"schema {of.schema}")

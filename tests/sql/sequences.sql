@@ -161,3 +161,65 @@ ROLLBACK
 DISCARD SEQUENCES
 
 SELECT lastval()
+
+# A default is bound to its sequence when it is defined.
+
+CREATE SCHEMA till
+
+CREATE SEQUENCE till.receipt START 50
+
+CREATE SEQUENCE receipt START 700
+
+CREATE SEQUENCE "it's" START 9
+
+SET search_path = till
+
+CREATE TABLE public.sale (n int DEFAULT nextval('receipt'), code text DEFAULT 'R' || nextval('public."it''s"') || nextval('receipt'::regclass))
+
+RESET search_path
+
+INSERT INTO sale DEFAULT VALUES RETURNING *
+
+SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'sale'::regclass AND adnum = 1
+
+SELECT column_default FROM information_schema.columns WHERE table_name = 'sale' AND column_name = 'n'
+
+SELECT refobjid::regclass::text FROM pg_depend JOIN pg_attrdef d ON objid = d.oid AND classid = 'pg_attrdef'::regclass WHERE adrelid = 'sale'::regclass AND deptype = 'n'
+
+ALTER SEQUENCE till.receipt RENAME TO slip
+
+CREATE SEQUENCE till.receipt
+
+ALTER TABLE sale ALTER n TYPE bigint
+
+ALTER TABLE sale ADD extra int DEFAULT nextval('receipt')
+
+INSERT INTO sale DEFAULT VALUES RETURNING *
+
+DROP SEQUENCE till.receipt
+
+DROP SEQUENCE receipt
+
+DROP SEQUENCE "it's" CASCADE
+
+DROP SCHEMA till
+
+DROP SCHEMA till CASCADE
+
+INSERT INTO sale DEFAULT VALUES RETURNING *
+
+CREATE TABLE refund (id serial, reason text)
+
+ALTER TABLE sale ALTER n SET DEFAULT nextval('refund_id_seq')
+
+ALTER TABLE refund DROP id
+
+DROP TABLE refund
+
+DROP TABLE refund CASCADE
+
+ALTER TABLE sale ALTER extra DROP DEFAULT
+
+DROP SEQUENCE receipt
+
+INSERT INTO sale DEFAULT VALUES RETURNING *

@@ -196,6 +196,9 @@ impl Binder<'_> {
             && self.context.catalog.has_object(oid)
         {
             self.named.push(oid);
+            if ty == TypeId::REGCLASS {
+                self.relation_literals.insert(location, oid);
+            }
         }
         Ok(Expr::constant(datum, ty))
     }

@@ -252,9 +252,6 @@ impl Binder<'_> {
             other => return Err(Error::unsupported(format!("DROP {}", words::object(other)))),
         };
         let cascades = drop.behavior() == DropBehavior::DropCascade;
-        if kind == Kind::Sequence && cascades {
-            return Err(Error::unsupported("DROP SEQUENCE .. CASCADE"));
-        }
         let mut names: Vec<TableName> = Vec::with_capacity(drop.objects.len());
         for object in &drop.objects {
             let Some(Node::List(list)) = inner(Some(object)) else { continue };

@@ -1,7 +1,8 @@
 //! DEFAULT: what a column gets that a statement gives no value.
 //!
-//! It is kept as a text, for names in it mean what they mean when a row is made; it is bound when it is
-//! defined, so that nobody has to find out later that it cannot be.
+//! A default is checked when it is defined, stored as text, and bound again by each statement that uses it.
+//! Relations in it are stored by OID, as in `nextval('16390'::regclass)`, so renames and the search path do
+//! not affect it. Defaults that earlier releases stored with a name are still resolved by that name.
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf;
@@ -13,7 +14,7 @@ use super::coerce::{Context, can_coerce};
 use super::expression::location_of;
 use super::{Binder, inner};
 use crate::bound::{Expr, ExprKind, shown};
-use crate::catalog::{Column, ColumnDefault, Table};
+use crate::catalog::{Column, ColumnDefault, REGCLASS_CAST, Table};
 use crate::parse;
 
 /// What stands before an expression to make a statement of it.
@@ -73,7 +74,23 @@ impl Binder<'_> {
             }
             return Ok(Some(text));
         }
-        Ok(Some(text_of(value)?))
+        self.with_relation_oids(text_of(value)?, column).map(Some)
+    }
+
+    /// Replaces the `regclass` literals in the text of a default by the OIDs that they name now.
+    fn with_relation_oids(&mut self, mut text: String, column: &Column) -> Result<String> {
+        if std::mem::take(&mut self.relation_literals).is_empty() {
+            return Ok(text);
+        }
+        self.default_of_text(&text, column)?;
+        for (location, oid) in std::mem::take(&mut self.relation_literals).into_iter().rev() {
+            let start = usize::try_from(location).ok().and_then(|at| at.checked_sub(SELECT.len()));
+            let literal =
+                start.and_then(|start| Some(start..start + literal_length(text.get(start..)?)?));
+            let literal = literal.ok_or_else(|| Error::internal("a default has lost a literal"))?;
+            text.replace_range(literal, &format!("'{oid}'{REGCLASS_CAST}"));
+        }
+        Ok(text)
     }
 
     pub(super) fn default_value(&mut self, value: &Node, column: &Column) -> Result<Expr> {
@@ -132,6 +149,21 @@ pub(super) fn text_of(expression: &Node) -> Result<String> {
     let text = Node::SelectStmt(Box::new(select)).deparse(DeparseOptions::default());
     let text = text.map_err(|error| Error::internal(format!("an expression: {error}")))?;
     Ok(text.strip_prefix(SELECT).unwrap_or(&text).to_owned())
+}
+
+/// The length of the string literal that starts a deparsed text, including a cast to `regclass`.
+fn literal_length(text: &str) -> Option<usize> {
+    let mut rest = text.strip_prefix('E').unwrap_or(text).strip_prefix('\'')?;
+    loop {
+        rest = rest.split_once('\'')?.1;
+        match rest.strip_prefix('\'') {
+            Some(after_doubled_quote) => rest = after_doubled_quote,
+            None => break,
+        }
+    }
+    let casts = [REGCLASS_CAST, "::pg_catalog.regclass"];
+    let rest = casts.iter().find_map(|cast| rest.strip_prefix(cast)).unwrap_or(rest);
+    Some(text.len() - rest.len())
 }
 
 /// The constant below the casts that a column's type brings.

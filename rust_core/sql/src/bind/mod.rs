@@ -273,6 +273,8 @@ struct Binder<'a> {
     looked_for: RefCell<Vec<(TableName, bool)>>,
     /// The OIDs that literals name, as `'t'::regclass` does.
     named: Vec<u32>,
+    /// The OIDs of `regclass` literals, by their byte offsets in the text.
+    relation_literals: Map<i32, u32>,
     /// The enumerated types of which it names something.
     types: Vec<Arc<Enumeration>>,
     /// The tables that it names itself, for a view that is made of it; where it does so without their
@@ -325,6 +327,7 @@ impl<'a> Binder<'a> {
             asks_session: false,
             looked_for: RefCell::default(),
             named: Vec::new(),
+            relation_literals: Map::new(),
             types: Vec::new(),
             read: Vec::new(),
             unqualified: Vec::new(),

@@ -1,9 +1,11 @@
 //! CHECK constraints, and what indexes are over, by the columns that they are about. Their texts have `$3`
-//! for the third one, so that a column can get another name.
+//! for the third one, so that a column can get another name. Stored expressions, defaults too, name relations
+//! by OID.
 
+use phantom_base::Set;
 use phantom_types::quoted;
 
-use super::{Check, Formula, KeyExpression, Table};
+use super::{Check, Column, ColumnDefault, Formula, KeyExpression, Table};
 
 /// A part of a condition.
 enum Part<'a> {
@@ -51,6 +53,20 @@ fn named(text: &str, table: &Table) -> String {
             text + &table.column(column).map_or(String::new(), |column| quoted(&column.name))
         }
     })
+}
+
+/// What follows the quoted OID of a relation in a stored expression.
+pub(crate) const REGCLASS_CAST: &str = "::regclass";
+
+impl Column {
+    /// The OIDs of the relations that its default expression names, each once.
+    pub(crate) fn default_relations(&self) -> Set<u32> {
+        let Some(ColumnDefault::Expression(text)) = &self.default else { return Set::new() };
+        let oid_before = |(at, _): (usize, &str)| {
+            text.get(..at)?.strip_suffix('\'')?.rsplit_once('\'')?.1.parse().ok()
+        };
+        text.match_indices(REGCLASS_CAST).filter_map(oid_before).collect()
+    }
 }
 
 impl Check {

@@ -13,6 +13,7 @@ mod sequence;
 mod snapshot;
 mod view;
 
+pub(crate) use check::REGCLASS_CAST;
 pub use collation::Collation;
 pub use descriptor::{Column, ColumnDefault, Identity, Table};
 pub use enumeration::Enumeration;

@@ -588,7 +588,40 @@ impl SchemaChange {
         if let Self::Namespace(change) = self {
             contents.extend(change.contents(catalog));
         }
+        contents.extend(self.resting_on_relations(catalog));
         contents
+    }
+
+    /// The tables with a default that names a relation which may be dropped, and those relations.
+    fn resting_on_relations<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
+        let drops_column = |action: &Action| matches!(action, Action::DropColumn { .. });
+        let (names, schemas): (&[TableName], &[String]) = match self {
+            Self::Drop(drop) => (&drop.names, &[]),
+            Self::AlterTable(alter) if alter.actions.iter().any(drops_column) => {
+                (&alter.names, &[])
+            }
+            Self::Namespace(NamespaceChange::Drop { names, .. }) => (&[], names),
+            _ => return Vec::new(),
+        };
+        let is_named = |table: &Table| {
+            names.iter().any(|(schema, name)| (schema, name) == (&table.schema, &table.name))
+        };
+        let may_go = |relation: &&Table| {
+            let owner = relation.sequence.and_then(|it| catalog.table_by_oid(it.owner?.0));
+            is_named(relation)
+                || schemas.contains(&relation.schema)
+                || owner.is_some_and(|it| is_named(it))
+        };
+        let mut found = Vec::new();
+        for table in catalog.tables() {
+            let named = table.columns.iter().flat_map(Column::default_relations);
+            for relation in
+                named.filter_map(|oid| catalog.table_by_oid(oid)).map(|it| &**it).filter(may_go)
+            {
+                found.extend([&**table, relation]);
+            }
+        }
+        found
     }
 
     /// Whether a table may get what has to hold of the rows that it has.

@@ -105,8 +105,7 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         for (attnum, column) in columns.filter(|(_, column)| !column.is_dropped) {
             let ty = column.ty;
             let interval = interval_fields(column);
-            let default = sequences::default(catalog, column);
-            let default = default.map(|text| catalog.shown(&text));
+            let default = sequences::named_default(catalog, column);
             let of_user = ty.enumeration().and_then(|of| catalog.enumeration_by_oid(of.0));
             let of_user = of_user.map(|of| {
                 let array = if ty.is_array() { "_" } else { "" };

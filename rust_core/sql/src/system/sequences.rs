@@ -1,12 +1,14 @@
 //! Defaults and sequences: `pg_attrdef`, `pg_sequence`, and what ties one thing to another.
 
 use phantom_base::Result;
-use phantom_types::{TypeId, quoted};
+use phantom_types::{TypeId, is_temporary, quoted};
 
 use super::classes::owner_of;
 use super::numbers::{CLASSES, CONSTRAINTS, DEFAULTS, RULES, constraint_of, default_of};
 use super::rows::Rows;
-use crate::catalog::{CatalogSnapshot, Column, ColumnDefault, Identity, Sequence, Table};
+use crate::catalog::{
+    CatalogSnapshot, Column, ColumnDefault, Identity, REGCLASS_CAST, Sequence, Table,
+};
 
 /// The sequences of a catalog.
 fn sequences(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Sequence)> {
@@ -23,6 +25,22 @@ pub(super) fn default(catalog: &CatalogSnapshot, column: &Column) -> Option<Stri
         }
         ColumnDefault::Sequence(..) => None,
     }
+}
+
+/// The text of a column's DEFAULT with names in place of OIDs, as seen with the default search path.
+pub(super) fn named_default(catalog: &CatalogSnapshot, column: &Column) -> Option<String> {
+    let mut text = catalog.shown(&default(catalog, column)?);
+    for relation in
+        column.default_relations().into_iter().filter_map(|oid| catalog.table_by_oid(oid))
+    {
+        let mut name = quoted(&relation.name);
+        if relation.schema != "public" && !is_temporary(&relation.schema) {
+            name = format!("{}.{name}", quoted(&relation.schema));
+        }
+        let named = format!("'{}'{REGCLASS_CAST}", name.replace('\'', "''"));
+        text = text.replace(&format!("'{}'{REGCLASS_CAST}", relation.oid), &named);
+    }
+    Some(text)
 }
 
 /// A DEFAULT as PostgreSQL shows it: a constant in quotes has its type.
@@ -95,8 +113,8 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             }
             let own = (DEFAULTS, default_of(table.oid, attnum));
             add(own, (table.oid, attnum.into()), "a")?;
-            if let Some(sequence) = sequence_of(column) {
-                add(own, (sequence, 0), "n")?;
+            for relation in sequence_of(column).into_iter().chain(column.default_relations()) {
+                add(own, (relation, 0), "n")?;
             }
         }
         for check in &table.checks {
