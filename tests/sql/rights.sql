@@ -458,3 +458,43 @@ GRANT TEMP ON DATABASE postgres TO PUBLIC
 DROP ROLE rights_guest
 
 SELECT datacl::text FROM pg_database WHERE datname = 'postgres'
+
+# Locking rows through a view needs UPDATE on the view, and its owner needs UPDATE on the table.
+
+RESET ROLE
+
+CREATE ROLE clerk_of_stock
+
+CREATE TABLE stock (id int PRIMARY KEY)
+
+CREATE VIEW stock_shown AS SELECT id FROM stock
+
+CREATE VIEW stock_outer AS SELECT id FROM stock_shown
+
+GRANT SELECT ON stock_shown, stock_outer TO clerk_of_stock
+
+SET ROLE clerk_of_stock
+
+SELECT * FROM stock_shown FOR KEY SHARE
+
+SELECT * FROM (SELECT * FROM stock_outer LIMIT 1) s FOR UPDATE OF s
+
+SELECT * FROM stock_shown, (SELECT 1) s FOR UPDATE OF s
+
+RESET ROLE
+
+GRANT UPDATE ON stock_outer TO clerk_of_stock
+
+SET ROLE clerk_of_stock
+
+SELECT * FROM stock_outer FOR UPDATE
+
+RESET ROLE
+
+ALTER VIEW stock_outer OWNER TO clerk_of_stock
+
+SELECT * FROM stock_outer FOR UPDATE
+
+DROP VIEW stock_outer, stock_shown
+
+DROP ROLE clerk_of_stock

@@ -188,3 +188,71 @@ SELECT * FROM information_schema._pg_expandarray('{a}'::varchar[])
 SELECT * FROM _pg_expandarray('{1}'::int[])
 
 SELECT * FROM pg_get_keywords()
+
+# LATERAL VALUES and set operations.
+
+CREATE TABLE quarter (id int PRIMARY KEY, low int, high int, marks int[], doc jsonb)
+
+INSERT INTO quarter VALUES (1, 1, 2, '{5,6}', '{"a": 1}'), (2, 3, 3, '{6}', '{"a": 2}'), (3, NULL, 1, NULL, NULL)
+
+SELECT id, v.* FROM quarter, LATERAL (VALUES ('low', low), ('high', high)) v (name, n)
+
+SELECT id, n FROM quarter LEFT JOIN LATERAL (SELECT low INTERSECT SELECT high) v (n) ON true
+
+SELECT id, n FROM quarter LEFT JOIN LATERAL unnest(marks) n ON n IN (SELECT high + 3 FROM quarter WHERE id = 1)
+
+UPDATE quarter SET high = v.n FROM quarter q, LATERAL (VALUES (q.high + 0)) v (n) WHERE q.id = quarter.id RETURNING v.n
+
+# Subqueries as arguments.
+
+SELECT * FROM generate_series((SELECT min(id) FROM quarter), (SELECT max(id) FROM quarter)) WITH ORDINALITY
+
+SELECT id, unnest((SELECT marks FROM quarter o WHERE o.id = quarter.id - 1)) FROM quarter
+
+SELECT * FROM unnest((SELECT marks FROM quarter))
+
+SELECT * FROM jsonb_each((SELECT doc FROM quarter WHERE id = 1))
+
+SELECT * FROM jsonb_to_record((SELECT doc FROM quarter WHERE id = 2)) AS r (a int)
+
+SELECT generate_series(1, CASE WHEN id IN (SELECT low FROM quarter) THEN 2 ELSE 1 END) FROM quarter
+
+WITH w AS (SELECT marks FROM quarter WHERE id = 1) SELECT * FROM unnest((SELECT marks FROM w))
+
+# Beside aggregates, a function runs once per group unless it is a grouping key.
+
+SELECT generate_series(1, 3), sum(id) FROM quarter
+
+SELECT unnest(array_agg(id ORDER BY id DESC)) FROM quarter
+
+SELECT unnest(marks) AS mark, generate_series(1, count(*)) FROM quarter GROUP BY mark ORDER BY 1, 2
+
+SELECT id, unnest(marks), count(*) FROM quarter GROUP BY id
+
+SELECT high FROM quarter GROUP BY high ORDER BY generate_series(1, high), high DESC LIMIT 4
+
+SELECT DISTINCT ON (high) high, generate_series(1, high) FROM quarter GROUP BY high ORDER BY 1, 2 DESC
+
+SELECT generate_series(1, 2) FROM quarter HAVING true
+
+SELECT (jsonb_each(jsonb_build_object('n', count(*)))).value FROM quarter
+
+SELECT id, ARRAY(SELECT generate_series(quarter.id, max(o.id)) FROM quarter o) FROM quarter
+
+SELECT unnest(marks), count(*) FROM quarter
+
+SELECT generate_series(1, (SELECT 2)), count(*) FROM quarter GROUP BY 1
+
+SELECT generate_series(1, (SELECT 2)), count(*) FROM quarter GROUP BY generate_series(1, (SELECT 2))
+
+# The columns of a set operation are not in scope for its later arms.
+
+SELECT 1 AS n UNION SELECT 2 UNION SELECT n
+
+SELECT id, ARRAY(SELECT 7 AS id UNION SELECT 8 UNION SELECT id ORDER BY 1) FROM quarter
+
+SELECT tableoid::regclass::text FROM quarter UNION SELECT tableoid::regclass::text FROM quarter UNION SELECT tableoid::regclass::text FROM quarter
+
+SELECT (SELECT tableoid::regclass::text FROM quarter LIMIT 1) FROM (SELECT 0::oid AS tableoid) s
+
+SELECT (SELECT tableoid::regclass::text) FROM quarter

@@ -303,6 +303,7 @@ def test_generated_statements_have_postgresqls_answers(
             for _ in range(STATEMENTS):
                 sql = drawn.statement()
                 theirs, ours = wanted.query(sql), found.query(sql)
+                assert ours.sqlstate != "XX000", f"{sql}: {ours.errors}"
                 if is_of_data(theirs) or is_of_data(ours):
                     # Which rows are evaluated, and in which order, is nobody's promise.
                     failed += 1

@@ -52,6 +52,8 @@ CONNECTS = (" AND ", " OR ", " IN (")
 NEGATED = "WHERE (NOT ("
 FLOAT8, NUMERIC = 701, 1700
 ABSENT = "0A000"
+#: Always a failure, whatever PostgreSQL answers.
+INTERNAL = "XX000"
 OUT_OF_RANGE = "22003"
 TOO_LARGE = "54000"
 #: A key of GROUP BY with a parameter that has no type: refused for that, or as no such key.
@@ -174,6 +176,7 @@ class Both:
         texts = [values.choice(drawn.VALUES[name]) for name in names]
         bound = [None if text is None else text.encode() for text in texts]
         ours, found = executed(self.found, statement, bound)
+        assert ours.sqlstate != INTERNAL, f"{statement} {texts}: {ours.errors}"
         if is_of_data(ours) and NEGATED in statement.sql:
             assert not prepared(self.wanted, unsplit(statement))[0].errors
         theirs, wanted = executed(self.wanted, statement, bound)

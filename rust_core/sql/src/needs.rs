@@ -32,6 +32,17 @@ pub struct Seen {
     pub owners: Map<u16, u32>,
     /// The views.
     pub views: Vec<Need>,
+    /// For each derived relation that is a view, its index in `views`.
+    pub view_places: Map<u16, usize>,
+}
+
+impl Seen {
+    /// Requires UPDATE on a derived relation whose rows are locked, if it is a view.
+    pub(crate) fn lock_view(&mut self, relation: u16) {
+        if let Some(need) = self.view_places.get(&relation).and_then(|at| self.views.get_mut(*at)) {
+            need.rights |= Right::Update as u16;
+        }
+    }
 }
 
 /// Whether who asks a dictionary may do what a statement needs.

@@ -6,6 +6,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::{Binder, inner, words};
 use crate::bound::{JoinKind, JoinTree, LockStrength, Query, RowLock, Rows, WhenTaken};
+use crate::needs::Seen;
 
 /// What one clause asks for.
 #[derive(Clone, Copy)]
@@ -41,7 +42,7 @@ impl Binder<'_> {
     /// # Errors
     /// `0A000` where rows of the result are no rows of tables, `42P01` for a name that FROM has not.
     pub(super) fn locking_clauses(
-        &self,
+        &mut self,
         clauses: &[protobuf::Node],
         query: &mut Query,
     ) -> Result<()> {
@@ -52,7 +53,7 @@ impl Binder<'_> {
             let wish = Wish::of(clause);
             check_rows(query, wish)?;
             if clause.locked_rels.is_empty() {
-                lock_all(query, wish)?;
+                lock_all(&mut query.from, &mut query.locks, wish, &mut self.seen)?;
             }
             for named in &clause.locked_rels {
                 let Some(Node::RangeVar(range)) = inner(Some(named)) else {
@@ -64,13 +65,17 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn lock_named(&self, range: &protobuf::RangeVar, query: &mut Query, wish: Wish) -> Result<()> {
+    fn lock_named(
+        &mut self,
+        range: &protobuf::RangeVar,
+        query: &mut Query,
+        wish: Wish,
+    ) -> Result<()> {
         let (strength, name) = (wish.strength, &range.relname);
         if !range.schemaname.is_empty() || !range.catalogname.is_empty() {
             let message = format!("{strength} must specify unqualified relation names");
             return Err(self.error(sqlstate::SYNTAX_ERROR, range.location, message));
         }
-        let is_named = |relation| self.ranges.get(&relation).is_some_and(|of| of.name == *name);
         let mut found = false;
         let Query { from, locks, .. } = query;
         each_item(from, &mut |item, may_lack| {
@@ -79,7 +84,7 @@ impl Binder<'_> {
                 JoinTree::Derived(derived) => derived.relation,
                 JoinTree::Join { .. } => return Ok(()),
             };
-            if !is_named(relation) {
+            if self.ranges.get(&relation).is_none_or(|of| of.name != *name) {
                 return Ok(());
             }
             found = true;
@@ -89,7 +94,7 @@ impl Binder<'_> {
                 let error = wish.refused("cannot be applied to a WITH query");
                 return Err(self.located(range.location, error));
             }
-            lock(item, may_lack, locks, wish)
+            lock((item, may_lack), locks, wish, &mut self.seen)
         })?;
         if found {
             return Ok(());
@@ -110,13 +115,22 @@ pub(super) fn refuse_locking(clauses: &[protobuf::Node], why: &str) -> Result<()
     }
 }
 
-fn lock_all(query: &mut Query, wish: Wish) -> Result<()> {
-    let Query { from, locks, .. } = query;
-    each_item(from, &mut |item, may_lack| lock(item, may_lack, locks, wish))
+fn lock_all(
+    from: &mut [JoinTree],
+    locks: &mut Vec<RowLock>,
+    wish: Wish,
+    seen: &mut Seen,
+) -> Result<()> {
+    each_item(from, &mut |item, may_lack| lock((item, may_lack), locks, wish, seen))
 }
 
 /// Locks the rows of an item of FROM; of a subquery, those of all its tables.
-fn lock(item: &mut JoinTree, may_lack: bool, locks: &mut Vec<RowLock>, wish: Wish) -> Result<()> {
+fn lock(
+    (item, may_lack): (&mut JoinTree, bool),
+    locks: &mut Vec<RowLock>,
+    wish: Wish,
+    seen: &mut Seen,
+) -> Result<()> {
     let lacking = || wish.refused("cannot be applied to the nullable side of an outer join");
     match item {
         JoinTree::Join { .. } => Ok(()),
@@ -136,7 +150,13 @@ fn lock(item: &mut JoinTree, may_lack: bool, locks: &mut Vec<RowLock>, wish: Wis
             Rows::Query(_) if may_lack => Err(lacking()),
             Rows::Query(nested) => {
                 check_rows(&nested.query, wish)?;
-                lock_all(&mut nested.query, wish)
+                seen.lock_view(derived.relation);
+                let Query { from, locks: own, limit, offset, .. } = &mut nested.query;
+                // The outer query takes the locks, so that only the rows it returns are locked. A subquery
+                // with LIMIT or OFFSET takes them itself, because SKIP LOCKED decides which rows it counts.
+                // One that has locks already takes them too, so that the stricter wait policy applies.
+                let is_inside = limit.is_some() || offset.is_some() || !own.is_empty();
+                lock_all(from, if is_inside { own } else { locks }, wish, seen)
             }
             Rows::Set { .. } => Err(wish.refused("is not allowed with UNION/INTERSECT/EXCEPT")),
             Rows::Values(_) | Rows::Common(_) | Rows::Calls { .. } => Ok(()),

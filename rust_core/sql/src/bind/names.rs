@@ -143,11 +143,11 @@ impl Binder<'_> {
             if let Some(found) = scope.bare(name)? {
                 return Ok(found);
             }
-        }
-        if name == "tableoid"
-            && let Some(oid) = self.scope.table_oid()?
-        {
-            return Ok(oid);
+            if name == "tableoid"
+                && let Some(oid) = scope.table_oid()?
+            {
+                return Ok(oid);
+            }
         }
         if SYSTEM_COLUMNS.contains(&name) && !self.scope.items.is_empty() {
             return Err(Error::unsupported(format!("system column \"{name}\"")));

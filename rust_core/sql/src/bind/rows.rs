@@ -1,13 +1,14 @@
 //! Functions that return rows, in FROM and in a select list; LATERAL.
 //!
 //! In a select list such a function stands for a column of rows that each row is joined with: those of all
-//! functions of the list side by side.
+//! functions of the list side by side. In a grouped query, functions in GROUP BY are joined with the rows, and
+//! the others with the groups.
 
 use std::borrow::Cow;
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, JoinType};
-use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_types::catalog::{self, SetProcedure};
 use phantom_types::{NO_TYPMOD, TypeId};
 
@@ -17,6 +18,7 @@ use super::names::column_name;
 use super::operator::{Unresolved, choose};
 use super::polymorphic::resolve;
 use super::scope::{Range, RangeColumn, Scope};
+use super::select::{TARGETS_MAX, too_many_targets};
 use super::{Binder, foreign, inner, strings_of};
 use crate::bound::{
     DERIVED, Derived, Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target,
@@ -313,10 +315,161 @@ impl Binder<'_> {
     }
 
     /// What FROM joins beside what is written there: the rows of the select list's functions.
-    pub(super) fn take_listed(&mut self) -> Option<JoinTree> {
+    pub(super) fn take_listed(&mut self) -> Option<Derived> {
         let Listed { relation, calls } = self.listed.take()?;
         let types = calls.iter().flat_map(|call| call.types.iter().copied()).collect();
         let rows = Rows::Calls { of: calls, counted: false };
-        Some(JoinTree::Derived(Box::new(Derived { relation, types, rows })))
+        Some(Derived { relation, types, rows })
+    }
+
+    /// Whether an expression has an aggregate, itself or in an argument of a set-returning function.
+    pub(super) fn has_aggregate(&self, expr: &Expr) -> bool {
+        expr.any(&mut |expr| match (&expr.kind, &self.listed) {
+            (ExprKind::AggregateRef(_), _) => true,
+            (ExprKind::Column { relation, attnum }, Some(listed))
+                if *relation == listed.relation =>
+            {
+                let mut calls = with_columns(&listed.calls);
+                let call = calls.find(|(_, columns)| columns.contains(&usize::from(*attnum)));
+                call.is_some_and(|(call, _)| call.arguments.iter().any(|it| self.has_aggregate(it)))
+            }
+            _ => false,
+        })
+    }
+
+    /// Makes a relation of those `listed` functions that some expressions use, and points the expressions at it.
+    pub(super) fn used_calls<'e>(
+        &mut self,
+        listed: &Derived,
+        exprs: impl Iterator<Item = &'e mut Expr>,
+    ) -> Option<Derived> {
+        let Rows::Calls { of: calls, .. } = &listed.rows else { return None };
+        let references: Vec<&mut Expr> = exprs.collect();
+        let mut used = Set::new();
+        for expr in &references {
+            expr.any(&mut |expr| {
+                if let ExprKind::Column { relation, attnum } = expr.kind
+                    && relation == listed.relation
+                {
+                    used.insert(usize::from(attnum));
+                }
+                false
+            });
+        }
+        let (of, columns): (Vec<&SetCall>, Vec<_>) = with_columns(calls)
+            .filter(|(_, columns)| columns.clone().any(|at| used.contains(&at)))
+            .unzip();
+        if of.is_empty() {
+            return None;
+        }
+        let moved: Map<usize, u16> = columns.into_iter().flatten().zip(1..).collect();
+        let all = &self.ranges.get(&listed.relation).expect("it was made with the list").columns;
+        let columns = moved.keys().filter_map(|at| all.get(at - 1)).cloned().collect();
+        let rows = Rows::Calls { of: of.into_iter().cloned().collect(), counted: false };
+        let derived = self.derived("", rows, columns);
+        let renumbered = |kind: &ExprKind| match *kind {
+            ExprKind::Column { relation, attnum } if relation == listed.relation => {
+                let attnum = *moved.get(&usize::from(attnum))?;
+                Some(ExprKind::Column { relation: derived.relation, attnum })
+            }
+            _ => None,
+        };
+        for expr in references {
+            rewrite(expr, &renumbered);
+        }
+        Some(derived)
+    }
+
+    /// Splits a grouped query in two: a subquery makes the groups, and the outer query joins each with the rows
+    /// of `calls`, computes the select list, sorts and limits.
+    pub(super) fn with_calls_per_group(
+        &mut self,
+        mut query: Query,
+        mut calls: Derived,
+    ) -> Result<Query> {
+        let grouping = query.grouping.take().expect("the caller has grouped it");
+        let key_count = grouping.keys.len();
+        if key_count + grouping.aggregates.len() > TARGETS_MAX {
+            return Err(too_many_targets(TARGETS_MAX));
+        }
+        let keys = (0..).zip(&grouping.keys).map(|(at, key)| (ExprKind::GroupKey(at), key.ty));
+        let aggregates = (0..).zip(&grouping.aggregates);
+        let aggregates = aggregates.map(|(at, of)| (ExprKind::AggregateRef(at), of.ty));
+        let target = |(kind, ty)| {
+            let expr = Expr { kind, ty, typmod: NO_TYPMOD };
+            Target { expr, name: String::new(), hidden: false, origin: (0, 0) }
+        };
+        let targets: Vec<Target> = keys.chain(aggregates).map(target).collect();
+        let columns = targets.iter().map(|it| column("?column?", it.expr.ty, NO_TYPMOD)).collect();
+        let groups = Query {
+            filter: query.filter.take(),
+            grouping: Some(grouping),
+            ..Query::select(std::mem::take(&mut query.from), targets)
+        };
+        let groups = self.derived("", Rows::Query(Box::new(Nested::of(groups))), columns);
+        let (relation, keys) =
+            (groups.relation, u16::try_from(key_count).expect("TARGETS_MAX fits"));
+        let as_column = |kind: &ExprKind| match *kind {
+            ExprKind::GroupKey(at) => Some(ExprKind::Column { relation, attnum: at + 1 }),
+            ExprKind::AggregateRef(at) => {
+                Some(ExprKind::Column { relation, attnum: keys + at + 1 })
+            }
+            _ => None,
+        };
+        let targets = query.targets.iter_mut().map(|target| &mut target.expr);
+        for expr in targets.chain(arguments_mut(&mut calls)) {
+            rewrite(expr, &as_column);
+        }
+        query.from = [groups, calls].map(|derived| JoinTree::Derived(Box::new(derived))).into();
+        Ok(query)
+    }
+}
+
+/// Each call with the 1-based numbers of its columns.
+fn with_columns(calls: &[SetCall]) -> impl Iterator<Item = (&SetCall, std::ops::Range<usize>)> {
+    calls.iter().scan(1, |next, call| {
+        let first = *next;
+        *next += call.types.len();
+        Some((call, first..*next))
+    })
+}
+
+/// Refuses a function of a subquery that is written both in GROUP BY and in the select list. Subqueries are not
+/// compared, so it is unknown whether the second call means the grouping key.
+///
+/// # Errors
+/// `0A000`.
+pub(super) fn refuse_repeated_subqueries(
+    per_row: Option<&Derived>,
+    per_group: Option<&Derived>,
+) -> Result<()> {
+    let with_subqueries = |derived: Option<&Derived>| -> Set<u32> {
+        let Some(Rows::Calls { of, .. }) = derived.map(|it| &it.rows) else { return Set::new() };
+        let calls = of.iter().filter(|call| call.arguments.iter().any(Expr::has_subquery));
+        calls.map(|call| call.procedure).collect()
+    };
+    if with_subqueries(per_row).is_disjoint(&with_subqueries(per_group)) {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "a set-returning function of a subquery in both GROUP BY and the select list",
+    )
+    .with_hint("Group by the output column's name or position."))
+}
+
+/// The arguments of a relation's set-returning functions.
+pub(super) fn arguments_mut(derived: &mut Derived) -> impl Iterator<Item = &mut Expr> {
+    let calls = match &mut derived.rows {
+        Rows::Calls { of, .. } => of.as_mut_slice(),
+        _ => &mut [],
+    };
+    calls.iter_mut().flat_map(|call| &mut call.arguments)
+}
+
+/// Replaces each part of an expression for which `new` returns another.
+fn rewrite(expr: &mut Expr, new: &dyn Fn(&ExprKind) -> Option<ExprKind>) {
+    match new(&expr.kind) {
+        Some(kind) => expr.kind = kind,
+        None => expr.for_each_operand_mut(&mut |operand| rewrite(operand, new)),
     }
 }

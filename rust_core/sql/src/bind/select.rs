@@ -12,14 +12,15 @@ use super::grouping::Keys;
 use super::locking::refuse_locking;
 use super::names::column_name;
 use super::nested::Selected;
+use super::rows::{arguments_mut, refuse_repeated_subqueries};
 use super::scope::RangeColumn;
 use super::{Binder, Bound, BoundStatement, inner, strings_of, words};
-use crate::bound::{Expr, ExprKind, Grouping, Query, SortKey, Target, Window};
+use crate::bound::{Derived, Expr, ExprKind, Grouping, JoinTree, Query, SortKey, Target, Window};
 use crate::catalog::Collation;
 use crate::statement::ResultColumn;
 
 /// The longest target list: its rows travel in the row codec, which has this bound.
-const TARGETS_MAX: usize = codec::row::COLUMNS_MAX;
+pub(super) const TARGETS_MAX: usize = codec::row::COLUMNS_MAX;
 /// The most targets and keys of GROUP BY together: PostgreSQL's bound.
 pub(super) const GROUPED_MAX: usize = 1_664;
 
@@ -116,7 +117,6 @@ impl Binder<'_> {
         if listed.is_some() && !self.windows.is_empty() {
             return Err(Error::unsupported("a set-returning function beside a window function"));
         }
-        from.extend(listed);
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         let mut limit = self.limit(select.limit_count.as_deref(), "LIMIT")?;
         if settles {
@@ -133,10 +133,16 @@ impl Binder<'_> {
         let conditions = filter.iter_mut().chain(&mut having);
         self.assign_each(conditions.chain(&mut offset).chain(&mut limit))?;
         let grouped = !group.is_empty() || !self.aggregates.is_empty() || having.is_some();
-        let grouping = if grouped {
-            Some(self.group(group, having, (&mut targets, &mut windows))?)
+        let (grouping, per_group) = if grouped {
+            let exprs = (targets.as_mut_slice(), windows.as_mut_slice());
+            let (mut grouping, per_group) = self.group(group, having, exprs, listed.as_ref())?;
+            let per_row = listed.and_then(|all| self.used_calls(&all, grouping.keys.iter_mut()));
+            refuse_repeated_subqueries(per_row.as_ref(), per_group.as_ref())?;
+            from.extend(per_row.map(|calls| JoinTree::Derived(Box::new(calls))));
+            (Some(grouping), per_group)
         } else {
-            None
+            from.extend(listed.map(|listed| JoinTree::Derived(Box::new(listed))));
+            (None, None)
         };
         let columns = Self::shown_columns(&targets, &collations);
         let mut query = Query {
@@ -151,6 +157,9 @@ impl Binder<'_> {
             ..Query::select(from, targets)
         };
         self.locking_clauses(&select.locking_clause, &mut query)?;
+        if let Some(calls) = per_group {
+            query = self.with_calls_per_group(query, calls)?;
+        }
         Ok(Selected { query, columns })
     }
 
@@ -378,7 +387,7 @@ impl Binder<'_> {
             }
             let key = self.group_key(node, targets)?;
             self.comparable(key.ty, "equality", location_of(node))?;
-            if key.any(&mut |expr| matches!(expr.kind, ExprKind::AggregateRef(_))) {
+            if self.has_aggregate(&key) {
                 return Err(self.error(
                     sqlstate::GROUPING_ERROR,
                     location_of(node),
@@ -448,12 +457,16 @@ impl Binder<'_> {
     }
 
     /// Puts a grouping between the rows and the targets, which from here on are over groups.
+    ///
+    /// Also returns those of the `listed` set-returning functions that are no grouping keys: they run once
+    /// per group.
     fn group(
         &mut self,
         group: Vec<Expr>,
         having: Option<Expr>,
         (targets, windows): (&mut [Target], &mut [Window]),
-    ) -> Result<Grouping> {
+        listed: Option<&Derived>,
+    ) -> Result<(Grouping, Option<Derived>)> {
         let mut keys: Keys = self.grouping_keys(group);
         for target in targets.iter_mut() {
             let over_rows = target.expr.clone();
@@ -467,7 +480,13 @@ impl Binder<'_> {
             None => None,
             Some(having) => Some(self.over_groups(having, &mut keys)?),
         };
-        Ok(Grouping { keys: keys.exprs, aggregates: std::mem::take(&mut self.aggregates), having })
+        let exprs = targets.iter_mut().map(|target| &mut target.expr);
+        let mut per_group = listed.and_then(|all| self.used_calls(all, exprs));
+        for argument in per_group.iter_mut().flat_map(arguments_mut) {
+            *argument = self.over_groups(argument.clone(), &mut keys)?;
+        }
+        let aggregates = std::mem::take(&mut self.aggregates);
+        Ok((Grouping { keys: keys.exprs, aggregates, having }, per_group))
     }
 
     fn limit(

@@ -124,7 +124,11 @@ impl Binder<'_> {
             && select.locking_clause.is_empty()
             && select.with_clause.is_none();
         if is_plain && words::set_operation(select.op()).is_some() {
-            return self.set_operation(select);
+            // The result columns of this side are not in scope for the next one.
+            let scope = self.scope.clone();
+            let arm = self.set_operation(select);
+            self.scope = scope;
+            return arm;
         }
         let selected = self.inside(|binder| binder.select(select, false))?;
         let width = selected.columns.len();

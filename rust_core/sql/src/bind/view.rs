@@ -169,6 +169,7 @@ impl Binder<'_> {
         self.check_views(&table)?;
         let by = self.views.last().map(|outer| outer.access.owner);
         let rights = Right::Select as u16;
+        let place = self.seen.views.len();
         self.seen.views.push(Need { of: table.oid, rights, any: false, by });
         let mut statements = parse::parse(&view.text)?.into_iter();
         let query = statements.next().expect("CREATE VIEW has written a query");
@@ -202,7 +203,9 @@ impl Binder<'_> {
         self.rests_on.push(self.context.catalog.table_by_oid(table.oid).cloned().expect("found"));
         // Whoever runs it looks whether the view is still this one, as with tables.
         self.add_relation(&table)?;
-        self.range_of(rows, columns, Some(&alias)).map(Some)
+        let (tree, scope) = self.range_of(rows, columns, Some(&alias))?;
+        self.seen.view_places.extend(scope.relations.iter().map(|relation| (*relation, place)));
+        Ok(Some((tree, scope)))
     }
 
     /// # Errors

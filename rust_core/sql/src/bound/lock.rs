@@ -2,12 +2,12 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::Query;
+use super::{JoinTree, Query, Rows};
 
 /// The rows of one relation that a query returns are locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowLock {
-    /// The relation, a table that the query joins itself.
+    /// The relation, a table in the query's FROM, or in that of a subquery there.
     pub relation: u16,
     /// How much is left to others.
     pub strength: LockStrength,
@@ -51,6 +51,31 @@ impl Display for LockStrength {
 }
 
 impl Query {
+    /// Whether a table is in its FROM, or in that of a subquery there.
+    pub fn reads_in_from(&self, table: u16) -> bool {
+        let mut pending: Vec<&JoinTree> = self.from.iter().collect();
+        while let Some(tree) = pending.pop() {
+            match tree {
+                JoinTree::Relation(relation) if *relation == table => return true,
+                JoinTree::Relation(_) => {}
+                JoinTree::Join { left, right, .. } => pending.extend([left.as_ref(), right]),
+                JoinTree::Derived(derived) => {
+                    if let Rows::Query(nested) = &derived.rows {
+                        pending.extend(&nested.query.from);
+                    }
+                }
+            }
+        }
+        false
+    }
+
+    /// Whether it or a query inside it locks rows.
+    pub fn has_locks(&self) -> bool {
+        let mut found = !self.locks.is_empty();
+        self.for_each_query(&mut |query| found = found || query.has_locks());
+        found
+    }
+
     /// Adds what it and the queries inside it lock.
     pub fn locks_inside(&self, into: &mut Vec<RowLock>) {
         into.extend(&self.locks);

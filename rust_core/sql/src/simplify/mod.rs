@@ -4,11 +4,13 @@
 //! - `pull_up`: a subquery of FROM that only filters and computes becomes part of the query around it.
 //! - `semi_join`: EXISTS and IN among the conditions of WHERE become joins that keep rows with a partner,
 //!   NOT EXISTS those without.
-//! - A query of WITH that is named once, in FROM, stands where it is named.
+//! - `push_down`: conditions move into subqueries of FROM that lock rows, and into LATERAL items of outer joins.
+//! - A query of WITH that is named once, in FROM, stands where it is named, unless it locks rows.
 //!
 //! Relations have one number in the whole statement, so parts move without being renamed.
 
 mod pull_up;
+mod push_down;
 mod semi_join;
 
 use phantom_base::Map;
@@ -18,8 +20,10 @@ use crate::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 /// Simplifies a query and all inside it.
 pub fn simplify(query: &mut Query) {
     place_common(query);
+    push_down::into_locking_subqueries(query);
     query.for_each_query_mut(&mut simplify);
     pull_up::pull_up(query);
+    push_down::into_lateral_items(query);
     semi_join::semi_join(query);
 }
 
@@ -103,7 +107,8 @@ fn place_common(query: &mut Query) {
         let common = query.with.remove(at);
         let is_movable = references(query, common.number) == 1
             && common.recursion.is_none()
-            && !common.query.draws();
+            && !common.query.draws()
+            && !common.query.has_locks();
         let place = if is_movable { place_of(query, common.number) } else { None };
         match place {
             Some(rows) => *rows = Rows::Query(Box::new(Nested::of(common.query))),

@@ -7,7 +7,7 @@ use super::{Values, all_of, conjuncts, handed, replace, replace_in};
 use crate::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
 /// The largest value of a subquery that may stand in several places instead of one, in expressions.
-const VALUE_MAX: usize = 16;
+pub(super) const VALUE_MAX: usize = 16;
 
 /// Pulls up all that can be.
 pub(super) fn pull_up(query: &mut Query) {
@@ -74,6 +74,16 @@ fn is_inner(tree: &JoinTree) -> bool {
     }
 }
 
+/// Whether VALUES or a set operation in a query's FROM reads an outer column. These are never run once per
+/// row of a join, so they must stay inside the subquery that receives the column as a parameter.
+fn has_correlated_rows(query: &Query) -> bool {
+    query.derived().any(|derived| match &derived.rows {
+        Rows::Values(rows) => rows.iter().flatten().any(Expr::reads_columns),
+        Rows::Set { of, .. } => of.iter().any(|arm| !Nested::of(arm.clone()).outer.is_empty()),
+        Rows::Query(_) | Rows::Common(_) | Rows::Calls { .. } => false,
+    })
+}
+
 /// Whether a query only joins, filters and computes.
 fn is_simple(nested: &Nested, may_lack: bool) -> bool {
     let query = &nested.query;
@@ -92,6 +102,7 @@ fn is_simple(nested: &Nested, may_lack: bool) -> bool {
         && query.offset.is_none()
         && query.locks.is_empty()
         && !query.draws()
-        && (nested.outer.is_empty() || !may_lack && query.from.iter().all(is_inner))
+        && (nested.outer.is_empty()
+            || !may_lack && query.from.iter().all(is_inner) && !has_correlated_rows(query))
         && query.targets.iter().all(|target| !target.hidden && fits(&target.expr))
 }

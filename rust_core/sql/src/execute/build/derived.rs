@@ -1,16 +1,17 @@
 //! The operators of rows that are no table's, and of queries inside a query.
 
-use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_types::{Batch, TypeId};
 
 use super::each::push_columns;
-use super::{Builder, Inputs};
+use super::lock::exported_by;
+use super::{Builder, Built, Inputs};
 use crate::bound::{Derived, Expr, ExprKind, Nested, Query, Rows, SetOperation};
 use crate::execute::op::{
     Append, Combine, CommonReader, CommonRows, Distinct, Operator, Recursive, RecursiveParts,
     ValueRows,
 };
-use crate::execute::program::{Shape, same_form};
+use crate::execute::program::{Shape, Source, same_form};
 
 impl Builder<'_> {
     /// The inputs of a query, those of its WITH among them.
@@ -39,12 +40,17 @@ impl Builder<'_> {
     }
 
     /// The rows of a derived relation.
-    pub(super) fn derived(&self, derived: &Derived) -> Result<(Box<dyn Operator>, Shape)> {
+    pub(super) fn derived(&self, derived: &Derived, needed: &Set<Source>) -> Result<Built> {
         let types = &derived.types;
         let mut shape = Shape::default();
-        push_columns(derived, &mut shape);
+        let exported = exported_by(derived, needed);
+        push_columns(derived, &exported, &mut shape);
         let operator: Box<dyn Operator> = match &derived.rows {
-            Rows::Query(nested) => self.nested(nested, types)?,
+            Rows::Query(nested) => {
+                check_types(&visible_types(&nested.query), types)?;
+                let rows = self.nested(nested, &exported)?;
+                Box::new(Append::new(vec![rows], shape.types().to_vec()))
+            }
             Rows::Values(rows) => {
                 for row in rows {
                     check_types(&row.iter().map(|value| value.ty).collect::<Vec<_>>(), types)?;
@@ -61,7 +67,7 @@ impl Builder<'_> {
                 check_types(own, types)?;
                 Box::new(CommonReader::new(rows.clone()))
             }
-            Rows::Calls { .. } => Box::new(self.calls(derived)?),
+            Rows::Calls { .. } => return self.calls(derived),
         };
         Ok((operator, shape))
     }
@@ -90,9 +96,9 @@ impl Builder<'_> {
     }
 
     /// The rows of a query that is handed values which are known now.
-    fn nested(&self, nested: &Nested, types: &[TypeId]) -> Result<Box<dyn Operator>> {
+    fn nested(&self, nested: &Nested, exported: &[Source]) -> Result<Box<dyn Operator>> {
         if nested.outer.is_empty() {
-            return self.visible_rows(&nested.query, self.inputs, types);
+            return Builder { query: &nested.query, ..*self }.subquery_rows(exported);
         }
         let one = Batch::new(Vec::new(), 1);
         let mut values = Vec::with_capacity(nested.outer.len());
@@ -101,7 +107,8 @@ impl Builder<'_> {
             values.push(program.run(one.columns(), one.selection(), self.eval)?.datum(0));
         }
         let query = parameterized(nested, self.inputs.parameters.len())?;
-        self.visible_rows(&query, &self.inputs.with_values(values), types)
+        let inputs = self.inputs.with_values(values);
+        Builder { query: &query, inputs: &inputs, eval: self.eval }.subquery_rows(exported)
     }
 
     /// The visible columns of a query.

@@ -5,6 +5,7 @@ use phantom_types::TypeId;
 use phantom_types::catalog::{self, Meaning};
 
 use super::derived::parameterized;
+use super::lock::{exported_by, identity_type};
 use super::{Builder, Built, First};
 use crate::bound::{Derived, Expr, Rows, SetCall};
 use crate::execute::memory::Memory;
@@ -23,29 +24,33 @@ impl Builder<'_> {
         let mut below = Source::of_all(conditions.iter().copied());
         below.extend(Source::of_all(read_by(derived)));
         below.extend(needed);
-        let (input, mut shape) = self.rows(input, &below, First::ALL)?;
-        let (maker, left_types) = (self.maker(derived, &shape)?, shape.types().to_vec());
-        push_columns(derived, &mut shape);
-        let (types, conditions) = (derived.types.clone(), self.conditions(conditions, &shape)?);
+        let built = self.rows(input, &below, First::ALL)?;
+        self.each_of(built, (derived, &exported_by(derived, needed)), (conditions, keeps_lonely))
+    }
+
+    /// The rows of functions that read nothing beside them.
+    pub(super) fn calls(&self, derived: &Derived) -> Result<Built> {
+        let one_row: Built = (Box::new(OneRow::default()), Shape::default());
+        self.each_of(one_row, (derived, &[]), (&[], false))
+    }
+
+    fn each_of(
+        &self,
+        built: Built,
+        (derived, exported): (&Derived, &[Source]),
+        (conditions, keeps_lonely): (&[&Expr], bool),
+    ) -> Result<Built> {
+        let (input, mut shape) = self.with_subqueries(read_by(derived), built)?;
+        let left_types = shape.types().to_vec();
+        let maker = self.maker(derived, exported, &shape)?;
+        push_columns(derived, exported, &mut shape);
+        let types = shape.types().iter().skip(left_types.len()).copied().collect();
+        let conditions = self.conditions(conditions, &shape)?;
         let parts = EachParts { input, maker, left_types, types, conditions, keeps_lonely };
         Ok((Box::new(Each::new(parts, Memory::new(&self.inputs.memory))), shape))
     }
 
-    /// The rows of functions that read nothing beside them.
-    pub(super) fn calls(&self, derived: &Derived) -> Result<Each> {
-        let (maker, types) = (self.maker(derived, &Shape::default())?, derived.types.clone());
-        let parts = EachParts {
-            input: Box::new(OneRow::default()),
-            maker,
-            left_types: Vec::new(),
-            types,
-            conditions: Vec::new(),
-            keeps_lonely: false,
-        };
-        Ok(Each::new(parts, Memory::new(&self.inputs.memory)))
-    }
-
-    fn maker(&self, derived: &Derived, shape: &Shape) -> Result<Maker> {
+    fn maker(&self, derived: &Derived, exported: &[Source], shape: &Shape) -> Result<Maker> {
         match &derived.rows {
             Rows::Calls { of, counted } => {
                 let types = of.iter().flat_map(|call| &call.types).copied();
@@ -64,7 +69,8 @@ impl Builder<'_> {
                     return Err(Error::internal("a subquery that returns other columns"));
                 }
                 let outer = self.compiler().compile_all(outer, shape)?;
-                Ok(Maker::Query { query: Box::new(query), inputs: self.inputs.clone(), outer })
+                let (inputs, exported) = (self.inputs.clone(), exported.to_vec());
+                Ok(Maker::Query { query: Box::new(query), inputs, outer, exported })
             }
             _ => Err(Error::internal("rows that are made for none")),
         }
@@ -102,9 +108,12 @@ fn read_by(derived: &Derived) -> Vec<&Expr> {
     }
 }
 
-/// Adds the columns of a derived relation.
-pub(super) fn push_columns(derived: &Derived, shape: &mut Shape) {
+/// Adds the columns of a derived relation, then the row identities that it exports.
+pub(super) fn push_columns(derived: &Derived, exported: &[Source], shape: &mut Shape) {
     for (attnum, ty) in (1..).zip(&derived.types) {
         shape.push(Source::Column(derived.relation, attnum), *ty);
+    }
+    for source in exported {
+        shape.push(*source, identity_type(*source));
     }
 }

@@ -1,12 +1,31 @@
 //! The operators of FOR UPDATE and its like. The identities of the rows go along with them, behind the
 //! targets, up to what cuts the result: only rows that are returned are locked.
+//!
+//! A query may lock a table inside a subquery of its FROM. The subquery then exports the identities of that
+//! table's rows as extra columns.
 
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, Set};
+use phantom_types::TypeId;
 
 use super::{Builder, Built};
-use crate::bound::WhenTaken;
-use crate::execute::op::{LockRows, Operator, PassOver, RowsOf};
+use crate::bound::{Derived, Rows, WhenTaken};
+use crate::execute::op::{LockRows, Operator, PassOver, RowByRow, RowsOf};
 use crate::execute::program::{Program, Shape, Source};
+
+/// The identity columns that a subquery exports for the locks of the queries around it.
+pub(super) fn exported_by(derived: &Derived, needed: &Set<Source>) -> Vec<Source> {
+    let Rows::Query(nested) = &derived.rows else { return Vec::new() };
+    let is_inside = |source: &Source| match *source {
+        Source::Key(table) | Source::Version(table) => nested.query.reads_in_from(table),
+        _ => false,
+    };
+    needed.iter().copied().filter(is_inside).collect()
+}
+
+/// The column type of a row's key or version.
+pub(super) fn identity_type(source: Source) -> TypeId {
+    if matches!(source, Source::Key(_)) { TypeId::BYTEA } else { TypeId::INT8 }
+}
 
 impl Builder<'_> {
     /// What the locks of a query read of its rows.
@@ -15,10 +34,14 @@ impl Builder<'_> {
         self.query.locks.iter().flat_map(move |lock| of(lock.relation))
     }
 
-    /// Programs that show the identities, in their order.
-    pub(super) fn shown_identities(&self, shape: &Shape) -> Result<Vec<Program>> {
+    /// Programs that show the exported identities, then those of the query's own locks.
+    pub(super) fn shown_identities(
+        &self,
+        exported: &[Source],
+        shape: &Shape,
+    ) -> Result<Vec<Program>> {
         let shown = |source| shape.find(source).map(|(at, ty)| Program::column(at, ty));
-        self.identities().map(shown).collect()
+        exported.iter().copied().chain(self.identities()).map(shown).collect()
     }
 
     /// The rows that are locked, where `place` says which column has what.
@@ -45,12 +68,18 @@ impl Builder<'_> {
         Ok((Box::new(PassOver::new(input, rows)), shape))
     }
 
-    /// Notes the rows of a result whose targets have the identities behind them.
-    pub(super) fn locking(&self, input: Box<dyn Operator>) -> Result<Box<dyn Operator>> {
+    /// Notes the rows of a result that has the identities behind its first `width` columns.
+    pub(super) fn locking(
+        &self,
+        input: Box<dyn Operator>,
+        width: usize,
+    ) -> Result<Box<dyn Operator>> {
         if self.query.locks.is_empty() {
             return Ok(input);
         }
-        let width = self.query.targets.len();
+        // Only the outermost query lists the statement's relations.
+        let is_subquery = self.query.relations.is_empty();
+        let input = if is_subquery { Box::new(RowByRow::new(input)) } else { input };
         let place = |source| {
             let at = self.identities().position(|identity| identity == source);
             at.map(|at| width + at).ok_or_else(|| Error::internal("a lock without an identity"))

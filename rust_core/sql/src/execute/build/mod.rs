@@ -13,6 +13,7 @@ mod window;
 mod write;
 
 pub(super) use derived::parameterized;
+use lock::identity_type;
 
 use phantom_agg::States;
 use phantom_base::sync::Arc;
@@ -118,14 +119,36 @@ impl Builder<'_> {
     /// # Errors
     /// `XX000` for what the binder would not make; `2201W` and `2201X`; what LIMIT answers.
     pub fn select(&self) -> Result<Box<dyn Operator>> {
-        if self.query.with.is_empty() {
-            return self.select_rows();
-        }
-        let inputs = self.with_common()?;
-        Builder { inputs: &inputs, ..*self }.select_rows()
+        self.select_exporting(&[])
     }
 
-    fn select_rows(&self) -> Result<Box<dyn Operator>> {
+    /// Like `select`, with row identities as extra columns behind the targets.
+    fn select_exporting(&self, exported: &[Source]) -> Result<Box<dyn Operator>> {
+        if self.query.with.is_empty() {
+            return self.select_rows(exported);
+        }
+        let inputs = self.with_common()?;
+        Builder { inputs: &inputs, ..*self }.select_rows(exported)
+    }
+
+    /// The operators of a subquery in FROM: its visible targets, then the exported row identities.
+    ///
+    /// # Errors
+    /// As `select`.
+    pub fn subquery_rows(&self, exported: &[Source]) -> Result<Box<dyn Operator>> {
+        let operator = self.select_exporting(exported)?;
+        let targets = &self.query.targets;
+        if exported.is_empty() || !targets.iter().any(|target| target.hidden) {
+            return Ok(operator);
+        }
+        let visible = targets.iter().enumerate().filter(|(_, target)| !target.hidden);
+        let visible = visible.map(|(at, target)| Program::column(at, target.expr.ty));
+        let identities = (targets.len()..).zip(exported);
+        let identities = identities.map(|(at, source)| Program::column(at, identity_type(*source)));
+        Ok(Box::new(Project::new(operator, visible.chain(identities).collect())))
+    }
+
+    fn select_rows(&self, exported: &[Source]) -> Result<Box<dyn Operator>> {
         let query = self.query;
         let offset = self.row_count(query.offset.as_ref(), Clause::Offset)?.unwrap_or(0);
         let limit = self.row_count(query.limit.as_ref(), Clause::Limit)?;
@@ -142,7 +165,7 @@ impl Builder<'_> {
         };
         let plan = plan(query, &self.estimator())?;
         let mut needed = self.needed();
-        needed.extend(self.identities());
+        needed.extend(self.identities().chain(exported.iter().copied()));
         let mut built = self.without_taken(self.rows(&plan, &needed, first)?)?;
         if let Some(grouping) = &query.grouping {
             built = self.group(grouping, built)?;
@@ -158,7 +181,7 @@ impl Builder<'_> {
         let exprs = || query.targets.iter().map(|target| &target.expr);
         let (input, shape) = self.with_subqueries(exprs(), built)?;
         let mut targets = self.compiler().compile_all(exprs(), &shape)?;
-        targets.extend(self.shown_identities(&shape)?);
+        targets.extend(self.shown_identities(exported, &shape)?);
         let types: Vec<TypeId> = targets.iter().map(Program::ty).collect();
         let mut operator: Box<dyn Operator> = Box::new(Project::new(input, targets));
         let has_on = !query.distinct_on.is_empty();
@@ -185,7 +208,7 @@ impl Builder<'_> {
         if cuts_late {
             operator = self.limited(operator, offset, limit);
         }
-        Ok(self.counted(Role::Locks, self.locking(operator)?))
+        Ok(self.counted(Role::Locks, self.locking(operator, query.targets.len() + exported.len())?))
     }
 
     fn limited(
@@ -239,7 +262,7 @@ impl Builder<'_> {
                 let how = (first, with_identity);
                 Ok((self.scan((*relation, table), conditions, &columns, how)?, shape))
             }
-            Plan::Derived(derived) => self.derived(derived),
+            Plan::Derived(derived) => self.derived(derived, needed),
             Plan::Each { keeps_lonely, input, derived, conditions } => {
                 self.each((input, derived), (conditions, *keeps_lonely), needed)
             }

@@ -214,7 +214,7 @@ impl Explainer<'_> {
         Ok(match plan {
             Plan::OneRow => Step::new("Result"),
             Plan::Scan { relation, conditions } => self.scan(query, *relation, conditions)?,
-            Plan::Derived(derived) => self.derived(derived)?,
+            Plan::Derived(derived) => self.derived(query, derived)?,
             Plan::Filter { input, conditions } => {
                 let mut step = self.rows(query, input)?;
                 step.rows = None;
@@ -223,7 +223,7 @@ impl Explainer<'_> {
             }
             Plan::Each { keeps_lonely, input, derived, conditions } => {
                 let node = if *keeps_lonely { "Nested Loop Left Join" } else { "Nested Loop" };
-                let inputs = vec![self.rows(query, input)?, self.derived(derived)?];
+                let inputs = vec![self.rows(query, input)?, self.derived(query, derived)?];
                 let mut step = Step { inputs, ..Step::new(node) };
                 let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;
                 step.detail("Join Filter", filter)
@@ -323,7 +323,7 @@ impl Explainer<'_> {
         Ok(step.detail("Index Cond", keys).detail("Filter", others))
     }
 
-    fn derived(&self, derived: &Derived) -> Result<Step> {
+    fn derived(&self, query: &Query, derived: &Derived) -> Result<Step> {
         let name = self.names.relation(derived.relation);
         // VALUES may have no name.
         let relation = (!name.is_empty()).then(|| (name.clone(), name.clone()));
@@ -334,7 +334,11 @@ impl Explainer<'_> {
             }
             Rows::Values(_) => on("Values Scan"),
             Rows::Common(_) => on("CTE Scan"),
-            Rows::Calls { .. } => on("Function Scan"),
+            Rows::Calls { of, .. } => {
+                let mut step = on("Function Scan");
+                self.list(query, of.iter().flat_map(|call| &call.arguments), &mut step)?;
+                step
+            }
             Rows::Set { operation, all, of } => {
                 let inputs = of.iter().map(|query| self.query(query)).collect::<Result<_>>()?;
                 let (node, is_distinct) = match operation {

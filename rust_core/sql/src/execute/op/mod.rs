@@ -24,7 +24,7 @@ mod window;
 pub(super) use aggregate::{Aggregator, HashAggregate};
 pub(super) use change::{
     Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LockRows, LockedRows, Modify,
-    ModifyParts, NewRows, PassOver, References, RowsOf, Taken,
+    ModifyParts, NewRows, PassOver, References, RowByRow, RowsOf, Taken,
 };
 pub(super) use derived::{
     Append, Combine, CommonReader, CommonRows, Each, EachCall, EachParts, Failures, Maker,

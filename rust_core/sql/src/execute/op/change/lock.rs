@@ -9,6 +9,7 @@ use phantom_types::{Batch, Datum};
 use crate::bound::{RowLock, WhenTaken};
 use crate::catalog::Table;
 use crate::execute::LockedRow;
+use crate::execute::memory::Reservation;
 use crate::execute::op::{Operator, Progress, StepContext};
 
 /// What a noted row costs beside its key.
@@ -160,5 +161,40 @@ impl Operator for LockRows {
         let mut columns = batch.into_columns();
         columns.truncate(self.width);
         Ok(Progress::Batch(Batch::new(columns, rows)))
+    }
+}
+
+/// Returns the rows of its input in batches of one. Below `LockRows` in a subquery, it keeps rows that
+/// the outer query never requests from being locked.
+pub(in crate::execute) struct RowByRow {
+    input: Box<dyn Operator>,
+    /// The current batch and its next row.
+    pending: Option<(Batch, usize)>,
+    held: Reservation,
+}
+
+impl RowByRow {
+    pub fn new(input: Box<dyn Operator>) -> Self {
+        Self { input, pending: None, held: Reservation::new("LockRows") }
+    }
+}
+
+impl Operator for RowByRow {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let (batch, row) = match self.pending.take() {
+            Some(pending) => pending,
+            None => match self.input.step(cx)? {
+                Progress::Batch(batch) => {
+                    cx.memory.resize(&mut self.held, batch.size_bytes())?;
+                    (batch, 0)
+                }
+                other => return Ok(other),
+            },
+        };
+        let columns = batch.columns().iter().map(|column| column.slice(row..row + 1)).collect();
+        if row + 1 < batch.rows() {
+            self.pending = Some((batch, row + 1));
+        }
+        Ok(Progress::Batch(Batch::new(columns, 1)))
     }
 }

@@ -11,6 +11,6 @@ mod references;
 pub(in crate::execute) use analyze::Analyze;
 pub(in crate::execute) use enforce::{Enforce, EnforceParts};
 pub(in crate::execute) use insert::{InsertParts, InsertRows, NewRows, Taken};
-pub(in crate::execute) use lock::{LockRows, LockedRows, PassOver, RowsOf};
+pub(in crate::execute) use lock::{LockRows, LockedRows, PassOver, RowByRow, RowsOf};
 pub(in crate::execute) use modify::{Change, Modify, ModifyParts};
 pub(in crate::execute) use references::References;

@@ -11,14 +11,14 @@ use crate::execute::build::{Builder, Inputs};
 use crate::execute::memory::{Memory, Reservation};
 use crate::execute::op::rows::RowStore;
 use crate::execute::op::{Operator, Progress, StepContext};
-use crate::execute::program::{Program, narrow};
+use crate::execute::program::{Program, Source, narrow};
 
 /// What makes the rows for a row.
 pub(in crate::execute) enum Maker {
     /// Functions, side by side; counted, if there is a column for that.
     Calls { of: Vec<EachCall>, counted: bool },
-    /// A query; what it is handed are its last parameters.
-    Query { query: Box<Query>, inputs: Inputs, outer: Vec<Program> },
+    /// A query; what it is handed are its last parameters. `exported` row identities follow its columns.
+    Query { query: Box<Query>, inputs: Inputs, outer: Vec<Program>, exported: Vec<Source> },
 }
 
 /// A call of a function that returns rows.
@@ -130,9 +130,9 @@ impl Each {
                 let held = Reservation::new("A function in FROM");
                 Ok(Box::new(CallRows { calls, counted: counted.then_some(0), held }))
             }
-            Maker::Query { query, inputs, .. } => {
+            Maker::Query { query, inputs, exported, .. } => {
                 let inputs = inputs.with_values(values.collect());
-                Builder { query, inputs: &inputs, eval: cx.eval }.select()
+                Builder { query, inputs: &inputs, eval: cx.eval }.subquery_rows(exported)
             }
         }
     }
