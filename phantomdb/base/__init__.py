@@ -1,1 +1,1 @@
-"""The ground: errors, settings, ids, the `World` that simulation replaces."""
+"""Foundations: errors, settings, and the `World` that a simulation replaces."""

@@ -1,20 +1,20 @@
-"""Answers that are not results. The code crosses the wire, the class is found again.
+"""Expected errors. Only the SQLSTATE crosses the wire; the receiver maps it back to a class.
 
     PhantomError
-    ├── UsageError               a command line, address or list that cannot be meant
-    ├── NotSupported     0A000   something that this release does not have
-    ├── Refused                  an operation that the node or cluster does not allow now
-    │   ├── NotFormed    55000   a data directory that belongs to no cluster yet
-    │   ├── InUse        55006   another process has the directory, another socket the port
-    │   ├── NoLeader     57P03   no leader is known, or none was found in time
-    │   └── Conflict     40001   somebody else wrote first; nothing was done
-    ├── DiskFull         53100   a disk has no room; nothing was done
-    ├── DiskFailed       58030   a disk took no bytes while its node ran, which ends
-    ├── UnknownOutcome   40003   it may have happened or not
-    └── Corrupted        XX001   bytes on disk are not what was written
+    ├── UsageError               an invalid option, address or request
+    ├── NotSupported     0A000   a feature that this release lacks
+    ├── Refused                  not allowed in the node's or cluster's current state
+    │   ├── NotFormed    55000   the data directory belongs to no cluster yet
+    │   ├── InUse        55006   another process has the directory or the port
+    │   ├── NoLeader     57P03   no leader was found in time
+    │   └── Conflict     40001   a concurrent write won; nothing was done
+    ├── DiskFull         53100   no free space; nothing was done
+    ├── DiskFailed       58030   a write or sync failed, and the node exits
+    ├── UnknownOutcome   40003   the operation may or may not have happened
+    └── Corrupted        XX001   stored bytes failed verification
 
-What a peer or client sends wrong is `MalformedMessage` (wire), which closes its link. A `Remark` is
-no answer: it is told beside one.
+Invalid bytes from a peer raise `MalformedMessage` (in `wire`), which closes the connection. A
+`Remark` is a notice that accompanies a result.
 """
 
 from dataclasses import dataclass
@@ -22,7 +22,7 @@ from typing import ClassVar
 
 
 class PhantomError(Exception):
-    """An answer, not a bug. `sqlstate` travels; `hint` says what to do, `detail` what else is."""
+    """An expected error, as opposed to a bug, with PostgreSQL's SQLSTATE, hint and detail."""
 
     sqlstate: ClassVar[str] = "XX000"
 
@@ -57,11 +57,11 @@ def _with_code(sqlstate: str) -> type[PhantomError]:
 
 
 class UsageError(PhantomError, sqlstate="22023"):
-    """A command line, address or list that cannot be meant."""
+    """An invalid option, address or request."""
 
 
 class NotSupported(PhantomError, sqlstate="0A000"):
-    """Something that this release does not have."""
+    """A feature that this release lacks."""
 
 
 class Refused(PhantomError, sqlstate="55000"):
@@ -73,7 +73,7 @@ class NotFormed(Refused):
 
 
 class IdentityTaken(Refused):
-    """Another process runs as this node; one of them must not, or both vote for one."""
+    """Another process runs as this node. One must exit, or the node could vote twice."""
 
 
 class InUse(Refused, sqlstate="55006"):
@@ -85,31 +85,31 @@ class NoLeader(Refused, sqlstate="57P03"):
 
 
 class Conflict(Refused, sqlstate="40001"):
-    """Somebody else wrote first; nothing was done."""
+    """A concurrent write won; nothing was done."""
 
 
 class DiskFull(PhantomError, sqlstate="53100"):
-    """A disk has no room for it; nothing was done."""
+    """There is no free disk space; nothing was done."""
 
 
 class DiskFailed(PhantomError):
-    """A disk took no bytes while its node ran; what was acknowledged holds, and the node ends."""
+    """A write or sync failed, and the node exits. Acknowledged writes are safe."""
 
-    # Not every 58030 is one: a directory that cannot be read is refused at the start.
+    # Not registered for 58030, which an unreadable directory at startup also reports.
     sqlstate: ClassVar[str] = "58030"
 
 
 class UnknownOutcome(PhantomError, sqlstate="40003"):
-    """It may have happened or not."""
+    """The operation may or may not have happened."""
 
 
 class Corrupted(PhantomError, sqlstate="XX001"):
-    """Bytes on disk are not what was written; the message names file and offset."""
+    """Stored bytes failed verification. The message names the file and offset."""
 
 
 @dataclass(frozen=True, slots=True)
 class Remark:
-    """A code and a text of PostgreSQL's, and what to do about it, if anything."""
+    """A notice with PostgreSQL's code and text, and an optional hint and detail."""
 
     sqlstate: str
     message: str

@@ -1,6 +1,6 @@
-"""Settings of a node: every one with its unit, range and reason.
+"""A node's settings and limits.
 
-Order: flag > environment (`PHANTOMDB_LISTEN_PG`) > default; click does the first two.
+A flag overrides its environment variable (`PHANTOMDB_LISTEN_PG`), which overrides the default.
 """
 
 import enum
@@ -10,70 +10,71 @@ from typing import ClassVar, Self
 
 from phantomdb.base.world import Address
 
-#: The smallest memory that holds a memtable, its frozen siblings and a cache worth the name.
+#: Enough for a memtable, its frozen predecessors and a useful cache.
 MEMORY_BYTES_MIN = 16 << 20
-#: What a node takes where nothing is said.
+#: The default of `--memory`.
 MEMORY_BYTES_DEFAULT = 256 << 20
-#: The smallest memory of statements in which more than one of them does anything.
+#: Enough for more than one statement to make progress.
 SQL_MEMORY_BYTES_MIN = 16 << 20
-#: The part of the machine that statements may hold where nothing is said: one in so many. As much
-#: again may be the engine's and the system's cache of files.
+#: By default statements get this fraction (one in N) of the machine's memory, which leaves enough
+#: for the engine and the page cache.
 _SQL_MEMORY_PART = 4
 
 
-#: From how many milliseconds on a statement is in the log where nothing is said: people notice it.
+#: The default threshold of the slow statement log: a delay that users notice.
 SLOW_STATEMENT_MS_DEFAULT = 500
 
 
 def sql_memory_bytes(machine_bytes: int) -> int:
-    """Return what all statements may hold together on a machine of so much memory."""
+    """Return the default of `--sql-memory` for a machine with this much memory."""
     return max(SQL_MEMORY_BYTES_MIN, machine_bytes // _SQL_MEMORY_PART)
 
 
 class Network(enum.StrEnum):
-    """How far apart the nodes are: heartbeats, leases and elections follow from it.
+    """A timing profile for heartbeats, leases and elections.
 
-    All members take the slowest that one of them was started with. The core has the same numbers
-    (`rust_core/raft/src/network.rs`).
+    All members use the slowest profile that any of them was started with. The core has the same
+    numbers (`rust_core/raft/src/network.rs`).
     """
 
-    #: One place, machines of their own: round trips of up to 20 ms.
+    #: One site, dedicated machines: round trips of up to 20 ms.
     LAN = "lan"
-    #: One place, machines that also do other things.
+    #: One site, machines with other load.
     SHARED = "shared"
-    #: Several places: round trips of up to 500 ms.
+    #: Several sites: round trips of up to 500 ms.
     WAN = "wan"
 
     @property
     def heartbeat_s(self) -> float:
-        """Between two heartbeats to a peer: six or more in a support."""
+        """The heartbeat interval; at least six heartbeats fit in one lease promise."""
         return {Network.LAN: 0.15, Network.SHARED: 0.25, Network.WAN: 1.0}[self]
 
     @property
     def support_s(self) -> float:
-        """How long nodes count on each other, and the shortest silence that ends in an election."""
+        """The duration of a lease promise, which is also the minimum election timeout."""
         return {Network.LAN: 1.0, Network.SHARED: 2.0, Network.WAN: 6.0}[self]
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Bounds of what clients and peers can make a node hold."""
+    """Limits on the resources that clients and peers can occupy."""
 
     #: Sessions of one node; beyond it 53300. Each idle one takes up to 32 KiB.
     sessions_max: int = 20_000
-    #: How long the sessions that are left may finish their statement at shutdown.
+    #: How long remaining sessions may run at shutdown.
     grace_s: float = 5.0
     #: How long a connection may take for its first message.
     startup_s: float = 60.0
     #: How long a peer may take for its handshake, and an HTTP client for its first request.
     handshake_s: float = 5.0
-    #: How long a node that stops lets clients in after it has told balancers: they look twice.
+    #: How long a stopping node accepts clients after failing its health checks: enough for two
+    #: checks by a load balancer.
     notice_s: float = 2.0
 
 
 @dataclass(frozen=True, slots=True)
 class Slots:
-    """Connections that each listener holds at once; who comes beyond it waits outside."""
+    """How many connections each kind of listener accepts at once. Further ones wait."""
 
     pg: int
     peer: int
@@ -81,72 +82,72 @@ class Slots:
 
     #: The fewest file descriptors that a node can run with.
     DESCRIPTORS_MIN: ClassVar[int] = 64
-    #: What the engine's files take at most: 256 GiB of tables of 64 MiB.
+    #: Descriptors reserved for the engine: 256 GiB in table files of 64 MiB.
     _FILES_MAX: ClassVar[int] = 4_096
-    #: What no listener but that of the clients has a use for.
+    #: The most connections that the peer and admin listeners each need.
     _SMALL_LISTENER_MAX: ClassVar[int] = 1_024
-    #: Clients that can be told at once that there is no room.
+    #: Connections reserved for sending "too many clients" errors.
     _TURNED_AWAY_MAX: ClassVar[int] = 256
 
     @classmethod
     def of(cls, descriptors: int) -> Self:
-        """Share out the descriptors of a process: some are kept for the engine's files.
+        """Divide a process's file descriptors, reserving some for the engine.
 
-        Else whoever opens enough connections ends the node, which cannot make its next file.
+        Without the reserve, a flood of connections would stop the node from creating its next file.
         """
         connections = descriptors - min(descriptors // 2, cls._FILES_MAX)
         small = min(connections // 4, cls._SMALL_LISTENER_MAX)
         return cls(pg=connections - 2 * small, peer=small, admin=small)
 
     def sessions(self, limits: Limits) -> int:
-        """How many of the clients are served; the others have room to be told that it is full."""
+        """Return the session limit, which leaves some connections for rejecting clients."""
         return min(limits.sessions_max, self.pg - min(self.pg // 8, self._TURNED_AWAY_MAX))
 
 
 @dataclass(frozen=True, slots=True)
 class NodeSettings:
-    """What `phantomdb start` was told."""
+    """The options of `phantomdb start`."""
 
     directory: str
     name: str
     memory_bytes: int
     sql_memory_bytes: int
     join: tuple[Address, ...]
-    #: At least one each; the first is the one that others are told of.
+    #: At least one address each; the first is advertised.
     listen_pg: tuple[Address, ...]
     listen_peer: tuple[Address, ...]
     listen_admin: Address
-    #: Where sessions begin read only, and read the replicas of this node; or nowhere.
+    #: The address for read-only sessions that read this node's replicas, if any.
     listen_pg_read: Address | None = None
-    #: Names and values; `nofailover` and `noloadbalance` mean something here.
+    #: Names and values. The cluster acts on `nofailover` and `noloadbalance`.
     tags: tuple[tuple[str, str], ...] = ()
-    #: A directory for a socket of the file system, or none.
+    #: The directory of the Unix socket, if any.
     listen_unix: str | None = None
-    #: What others are told in place of the first address that a listener listens on, or none.
+    #: Addresses to advertise instead of each listener's first one, if any.
     advertise_pg: Address | None = None
     advertise_peer: Address | None = None
     advertise_admin: Address | None = None
     #: The directory of node.crt, node.key and ca.crt, or none.
     certs: str | None = None
-    #: Whoever reaches this node is trusted.
+    #: Trust every client, without authentication.
     is_insecure: bool = False
-    #: Clients of this machine are asked for as much as others.
+    #: Authenticate local clients like remote ones.
     distrusts_loopback: bool = False
-    #: From how many milliseconds on a statement is in the log; 0 is never.
+    #: Statements that take at least this long are logged; 0 turns this off.
     slow_statement_ms: int = SLOW_STATEMENT_MS_DEFAULT
     network: Network = Network.LAN
     limits: Limits = field(default_factory=Limits)
 
-    #: As long as a label of a host's name may be.
+    #: The maximum length of a DNS label.
     NAME_MAX: ClassVar[int] = 63
 
     @classmethod
     def is_name(cls, text: str) -> bool:
-        """Whether a node can be called so: what shows in logs and tables, and nothing else."""
+        """Whether `text` is a valid node name, which is safe to show in logs and tables."""
         return re.fullmatch(rf"[A-Za-z0-9._-]{{1,{cls.NAME_MAX}}}", text) is not None
 
     @classmethod
     def name_of(cls, directory: str) -> str:
-        """Return the name of a node that was given none: its directory's, as far as it is one."""
+        """Return the default node name: the directory's, with invalid characters replaced."""
         last = directory.rstrip("/").rsplit("/", 1)[-1]
         return re.sub(r"[^A-Za-z0-9._-]", "-", last)[: cls.NAME_MAX] or "node"

@@ -1,10 +1,10 @@
-"""Everything outside a process, as protocols: `node/world.py` makes the real one.
+"""Protocols for everything outside the process. `node/world.py` has the real implementations.
 
-Code above takes a `World`, draws no randomness and opens no socket by itself, so a simulation can
-run the same code on a simulated network.
+Other code takes a `World` instead of drawing random numbers or opening sockets itself, so a
+simulation can run it unchanged.
 
-A node's time is trio's: `trio.current_time` and what waits by it. A simulation gives `trio.run` a
-clock of its own. What a node's clock says of the day is the core's to know; the log alone shows it.
+A node measures time with trio's clock, which a simulation replaces in `trio.run`. The time of day
+comes from the core; only the log reads the wall clock directly.
 """
 
 from collections.abc import Awaitable, Callable
@@ -51,7 +51,7 @@ class Address:
 
 
 def _is_host(text: str) -> bool:
-    """Whether a resolver can be asked for it: what it cannot encode is no `OSError` to it."""
+    """Whether a resolver can encode the host. Otherwise it raises an error that is no `OSError`."""
     try:
         text.encode("idna")
     except UnicodeError:
@@ -60,16 +60,16 @@ def _is_host(text: str) -> bool:
 
 
 class Request(Enum):
-    """What an operator can ask of a process by a signal, beside its end."""
+    """An operator's request by signal, other than to stop."""
 
-    #: SIGHUP: read again what can change while the node runs.
+    #: SIGHUP: reload the certificates.
     RELOAD = "SIGHUP"
-    #: SIGUSR1: say what it is doing.
+    #: SIGUSR1: log the node's state.
     REPORT = "SIGUSR1"
 
 
 class Clock(Protocol):
-    """The time of programs that are no node: they run without trio, and so without its clock."""
+    """The clock of programs outside a node, which run without trio."""
 
     def monotonic_ns(self) -> int:
         """Return nanoseconds since an arbitrary start; never goes back."""
@@ -89,43 +89,43 @@ class Random(Protocol):
 
 
 class Listener(Protocol):
-    """A listening socket that nobody serves yet."""
+    """A listening socket that has not been handed to the reactor yet."""
 
     @property
     def address(self) -> Address:
-        """Where it listens; its port is never 0."""
+        """The bound address; its port is never 0."""
         ...
 
     @property
     def name(self) -> str:
-        """Where it listens, for people."""
+        """The address or path, for messages."""
         ...
 
     def detach(self) -> int:
-        """Give its descriptor away, to whoever serves it."""
+        """Return the file descriptor, and give up ownership of it."""
         ...
 
     def close(self) -> None:
-        """Close it, unless it was given away."""
+        """Close the socket, unless it was detached."""
         ...
 
 
 class Network(Protocol):
-    """What connects nodes and clients."""
+    """Sockets and name resolution."""
 
     def bind(self, address: Address) -> Listener:
-        """Listen for another to accept; raises `OSError` if the address is in use or not ours."""
+        """Listen on an address. Raises `OSError` if it is in use or not local."""
         ...
 
     def bind_path(self, path: Path) -> Listener:
-        """Listen at a path that this user alone may open, removing what a dead process left.
+        """Listen on a Unix socket that only this user can open, replacing a stale one.
 
-        Raises `OSError`, with EADDRINUSE if a living process has it.
+        Raises `OSError`, with EADDRINUSE if a running process listens there.
         """
         ...
 
     def is_own(self, host: str) -> bool:
-        """Whether a host, by name or number, is this machine."""
+        """Whether a host name or IP address belongs to this machine."""
         ...
 
     def host_name(self) -> str:
@@ -138,7 +138,7 @@ class Network(Protocol):
 
 
 class World(Protocol):
-    """What a simulation replaces, beside trio's clock."""
+    """The outside world, apart from trio's clock."""
 
     @property
     def random(self) -> Random:
@@ -155,9 +155,9 @@ class World(Protocol):
         ...
 
     def on_terminate(self) -> AbstractContextManager[Callable[[], Awaitable[None]]]:
-        """Give a function that waits for the next request to end (SIGTERM, SIGINT)."""
+        """Provide a function that waits for the next SIGTERM or SIGINT."""
         ...
 
     def on_request(self) -> AbstractContextManager[Callable[[], Awaitable[Request]]]:
-        """Give a function that waits for the next request of an operator (SIGHUP, SIGUSR1)."""
+        """Provide a function that waits for the next SIGHUP or SIGUSR1."""
         ...

@@ -1,13 +1,13 @@
-"""Where certificates are kept.
+"""The files in which certificates are stored.
 
 ```text
-DIR/ca.crt, ca.key                    the authority: keep its key off the nodes
-DIR/nodes/NAME/node.crt, node.key     all that a node needs, with ca.crt: `phantomdb start --certs`
+DIR/ca.crt, ca.key                              the authority; keep its key off the nodes
+DIR/nodes/NAME/node.crt, node.key, ca.crt       for `phantomdb start --certs`
 DIR/clients/ROLE/client.crt, client.key, ca.crt
 ```
 
-Keys are their owner's alone (0600), and so are folders that are made. Nothing is overwritten: a key
-that is lost cannot be had again.
+Keys (0600) and new directories are private to their owner. Nothing is overwritten, because a lost
+key cannot be recovered.
 """
 
 import os
@@ -20,7 +20,7 @@ AUTHORITY_CERTIFICATE, AUTHORITY_KEY = "ca.crt", "ca.key"
 
 
 def write_authority(folder: Path, signed: Signed) -> None:
-    """Write an authority's files; raises `Refused` if there is one, or they cannot be written."""
+    """Write an authority's files. Raises `Refused` if they exist or cannot be written."""
     _write(folder, {AUTHORITY_KEY: signed.key, AUTHORITY_CERTIFICATE: signed.certificate})
 
 
@@ -42,7 +42,7 @@ def write_client(folder: Path, signed: Signed, authority: bytes) -> None:
 
 
 def folder_of(directory: Path, kind: str, name: str) -> Path:
-    """Return where the files of a node or a client are kept; raises `UsageError` if nowhere."""
+    """Return a node's or client's directory. Raises `UsageError` for an unusable name."""
     if "/" in name or name in (".", ".."):
         raise UsageError(f"{name!r} is no name of a folder", hint="Say --into where it goes.")
     return directory / kind / name

@@ -1,10 +1,9 @@
-"""An authority, and what it signs.
+"""A certificate authority that signs node and client certificates.
 
-Keys are on the curve P-256: libpq, Go and every Java since 8 take it, and it is as fast as any.
-Ed25519 would do for libpq alone: Java knows it in TLS only since 16. Keys are written as PKCS#8,
-which all of them read.
+Keys are P-256 in PKCS#8, which libpq, Go and Java 8 all accept. Ed25519 is no faster, and Java
+supports it in TLS only from version 16.
 
-What is signed is good from an hour ago on, since clocks differ, and no longer than the authority.
+A certificate is valid from an hour ago, to allow for clock skew, and never outlives its authority.
 """
 
 import re
@@ -22,12 +21,12 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.base.settings import NodeSettings
 
-#: As long as a name in a certificate may be (X.520), and a role in PostgreSQL, in bytes.
+#: The longest name in bytes that both X.520 and PostgreSQL's roles allow.
 NAME_MAX = 63
 _OTHER_TOOLS = "Sign with the tools that created it; see docs/operate/security.md."
-#: How far clocks may differ.
+#: The allowance for clock skew.
 _EARLIER = timedelta(hours=1)
-#: Hosts as certificates name them: labels, the first of which may be any.
+#: A DNS name, optionally with a leading wildcard.
 _HOST = re.compile(r"(\*\.)?([A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?\.?)+")
 
 
@@ -48,7 +47,7 @@ class Authority:
 
     @classmethod
     def make(cls, cluster: str, *, now: datetime, days: int) -> Self:
-        """Return a new one; raises `UsageError` for a name that none can have."""
+        """Create an authority. Raises `UsageError` for an invalid cluster name."""
         check_name(cluster, "cluster")
         key = ec.generate_private_key(ec.SECP256R1())
         name = _subject(cluster, f"{cluster[:50]} authority")
@@ -63,7 +62,7 @@ class Authority:
 
     @classmethod
     def read(cls, signed: Signed) -> Self:
-        """Return the one of these files; raises `Refused` if they are none."""
+        """Load an authority from its PEM data. Raises `Refused` if that is invalid."""
         try:
             certificate = x509.load_pem_x509_certificate(signed.certificate)
             key = serialization.load_pem_private_key(signed.key, password=None)
@@ -83,19 +82,20 @@ class Authority:
 
     @property
     def cluster(self) -> str:
-        """The cluster whose it is."""
+        """The name of the authority's cluster."""
         [name] = self._certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
         return str(name.value)
 
     @property
     def files(self) -> Signed:
-        """What it is kept as."""
+        """The authority's certificate and key, as PEM."""
         return _signed(self._certificate, self._key)
 
     def sign_node(self, name: str, hosts: list[str], *, now: datetime, days: int) -> Signed:
-        """Return a node's certificate for these names of hosts and addresses.
+        """Return a node certificate for these host names and IP addresses.
 
-        Raises `UsageError` for what no certificate can say, `Refused` if it would outlive ours.
+        Raises `UsageError` for an invalid name or host, and `Refused` if the certificate would
+        outlive the authority.
         """
         if not NodeSettings.is_name(name):
             raise UsageError(
@@ -148,7 +148,7 @@ class Authority:
 
 
 def check_name(text: str, what: str) -> None:
-    """Refuse what a certificate cannot name; raises `UsageError`."""
+    """Raise `UsageError` unless `text` can be a name in a certificate."""
     try:
         size = len(text.encode())
     except UnicodeEncodeError as error:

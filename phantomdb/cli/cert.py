@@ -17,9 +17,9 @@ from phantomdb.cli.output import TerminalOutput
 from phantomdb.node.world import RealWorld
 
 USAGE, REFUSED = 2, 3
-#: Ten years: all others are signed anew when it ends.
+#: Ten years, since every certificate must be reissued when the authority expires.
 _AUTHORITY_DAYS = 3_650
-#: A century: beyond it a date is a slip.
+#: A century. Anything longer is a typo.
 _DAYS_MAX = 36_500
 
 _DIRECTORY = click.Path(path_type=Path)
@@ -134,7 +134,7 @@ _CLIENT_FILES = {"sslrootcert": "ca.crt", "sslcert": "client.crt", "sslkey": "cl
 
 @contextmanager
 def _answering() -> Iterator[TerminalOutput]:
-    """Give what is printed to; an error is printed and ends the program."""
+    """Provide the terminal output. An error is printed, and exits the program."""
     output = TerminalOutput(RealWorld.make().clock)
     try:
         yield output

@@ -1,7 +1,7 @@
-"""What verbs print: calm tables for people on stdout, progress on stderr.
+"""Terminal output of commands: tables on stdout, and progress on stderr.
 
-Without a terminal there are no colours and no moving bars: a long work says how far it is in a
-line every five seconds.
+Without a terminal there are no colours or progress bars. A long task then prints a progress line
+every five seconds.
 """
 
 import sys
@@ -21,9 +21,9 @@ from rich.text import Text
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Clock
 
-#: Between two lines of progress where there is no terminal, in seconds.
+#: The interval between progress lines without a terminal.
 LINE_S = 5.0
-#: Columns of output that is not a terminal's: wide enough for the tables that we print.
+#: The output width without a terminal, which fits all of our tables.
 WIDTH = 200
 
 
@@ -40,7 +40,7 @@ class TerminalOutput:
         self._out.print(escape(text), highlight=False, soft_wrap=True)
 
     def heading(self, text: str) -> None:
-        """Begin a part."""
+        """Print a section heading."""
         self._out.print()
         self._out.print(escape(text), style="bold", highlight=False, soft_wrap=True)
 
@@ -51,7 +51,7 @@ class TerminalOutput:
         *,
         rows_max: int | None = None,
     ) -> None:
-        """Print rows; numbers stand to the right, an absent value is a dash."""
+        """Print a table. Numbers are right-aligned, and a missing value is a dash."""
         shown = rows[:rows_max]
         table = Table(box=box.SIMPLE_HEAD, show_edge=False, pad_edge=False)
         for at, column in enumerate(columns):
@@ -67,14 +67,14 @@ class TerminalOutput:
             self.say(f"... and {len(rows) - len(shown):,} more")
 
     def verdict(self, name: str, *, holds: bool, detail: str = "") -> None:
-        """Print whether something holds."""
+        """Print the result of a check."""
         mark = Text("OK", "green") if holds else Text("FAILED", "bold red")
         text = Text.assemble(mark, f"  {name}", f": {detail}" if detail else "")
         self._out.print(text, soft_wrap=True)
 
     @contextmanager
     def progress(self, label: str, total: int) -> Iterator[Callable[[int], None]]:
-        """Show how far a work of `total` rows is."""
+        """Show the progress of a task of `total` rows. Yields a function that advances it."""
         if not self._err.is_terminal:
             yield self._lines(label, total)
             return
@@ -92,7 +92,7 @@ class TerminalOutput:
             yield lambda rows: bar.advance(task, rows)
 
     def fail(self, error: PhantomError) -> None:
-        """Print an error and what to do about it to stderr."""
+        """Print an error and its hint to stderr."""
         self._err.print(f"phantomdb: {escape(error.message)}", highlight=False, soft_wrap=True)
         if error.hint:
             self._err.print(escape(error.hint), highlight=False, soft_wrap=True)
@@ -128,7 +128,7 @@ class _Rate(ProgressColumn):
 
 
 def cell(value: object) -> str:
-    """Return a value as people read it: thousands apart, times in minutes, two digits."""
+    """Format a value for a table: grouped thousands, two decimals, and times to the minute."""
     match value:
         case None:
             return "-"

@@ -33,9 +33,9 @@ _UNITS = {
     "gb": 10**9,
 }
 
-#: As long as the path of a file may be.
+#: The maximum length of a path.
 _TEXT_MAX = 4_096
-#: A day: what takes longer is no statement that anybody waits for.
+#: One day.
 _SLOW_STATEMENT_MS_MAX = 86_400_000
 
 
@@ -54,7 +54,7 @@ class _Bytes(_ParamType):
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> int:
-        """Read it."""
+        """Parse and validate the value."""
         if isinstance(value, int):
             return value
         found = re.fullmatch(r"(\d+)\s*([a-zA-Z]*)", str(value).strip())
@@ -68,14 +68,14 @@ class _Bytes(_ParamType):
 
 
 class _Text(_ParamType):
-    """Text as it can be sent and stored: the system takes any bytes for an argument."""
+    """Valid UTF-8 of bounded length. The system allows any bytes in an argument."""
 
     name = "text"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> str:
-        """Read it."""
+        """Parse and validate the value."""
         text = str(value)
         try:
             text.encode()
@@ -94,7 +94,7 @@ class _Name(_ParamType):
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> str:
-        """Read it."""
+        """Parse and validate the value."""
         text = str(value)
         if not NodeSettings.is_name(text):
             what = f"1 to {NodeSettings.NAME_MAX} letters, digits, dots, underscores and hyphens"
@@ -110,7 +110,7 @@ class _Address(_ParamType):
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> Address:
-        """Read it."""
+        """Parse and validate the value."""
         if isinstance(value, Address):
             return value
         try:
@@ -127,7 +127,7 @@ class _Addresses(_ParamType):
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> tuple[Address, ...]:
-        """Read it."""
+        """Parse and validate the value."""
         if isinstance(value, tuple):
             return value
         try:
@@ -328,7 +328,7 @@ def start(
     RealWorld.ignore_stray_signals()
     RealWorld.hold_standard_files()
     try:
-        os.fstat(ready_fd)  # Else a file of the engine would get that number, and the line.
+        os.fstat(ready_fd)  # If it were closed, a data file could get its number, and the line.
     except OSError as closed:
         raise click.BadParameter("it is not open", param_hint="--ready-fd") from closed
     world = RealWorld.make()

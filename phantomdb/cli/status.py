@@ -1,4 +1,4 @@
-"""`phantomdb status`: what a cluster is doing, as one of its nodes tells."""
+"""`phantomdb status`: the state of a cluster, as one of its nodes reports it."""
 
 import json
 import sys
@@ -18,7 +18,7 @@ from phantomdb.node.world import RealWorld
 #: Where `phantomdb start` listens by default.
 _DEFAULT_ADDRESS = "127.0.0.1:5434"
 UNHEALTHY, REFUSED, INTERRUPTED = 1, 3, 130
-#: Between two screens of --watch, in seconds.
+#: The refresh interval of --watch.
 WATCH_S = 1.0
 
 
@@ -71,7 +71,7 @@ def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_col
 
 
 def _watch(first: Address, timeout_s: float, output: TerminalOutput, *, as_json: bool) -> None:
-    """Show it for ever. Who watches a failover wants to see it: another member is asked then."""
+    """Refresh until interrupted. If the node fails, query another, so a failover stays visible."""
     addresses = deque([first])
     while True:
         try:

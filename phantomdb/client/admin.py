@@ -1,7 +1,7 @@
-"""Requests to a node's admin API, with a login.
+"""A client of the admin API.
 
-- A password or a token leaves this machine only encrypted.
-- An act that was sent and not answered has an unknown outcome, and is called so.
+- A password or token is sent to another machine only over TLS.
+- An action that was sent but not answered raises `UnknownOutcome`.
 """
 
 import base64
@@ -18,12 +18,12 @@ from phantomdb.base.errors import PhantomError, UnknownOutcome, UsageError, by_s
 from phantomdb.base.world import Address
 from phantomdb.client.view import ANSWER_BYTES_MAX, NotANode, Unreachable
 
-#: A little longer than a node works on a request, in seconds.
+#: Slightly longer than a node's own time limit for a request.
 TIMEOUT_S = 35.0
 
 
 class Absent(PhantomError):
-    """What was named is not there."""
+    """The named object does not exist."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class Admin:
     certs: Path | None = None
 
     def ask(self, method: str, path: str, body: Mapping[str, object] | None = None) -> str:
-        """Return the answer to a request; raises what the node says, and what `exchange` does."""
+        """Return the response body. Raises the node's error, or any error of `exchange`."""
         status, text = self.exchange(method, path, body)
         if status < http.client.MULTIPLE_CHOICES:
             return text

@@ -1,4 +1,4 @@
-"""HAProxy in front of a cluster: its whole file, and a process of this machine that runs it."""
+"""Generates an HAProxy configuration for a cluster, and runs HAProxy locally."""
 
 import csv
 import os
@@ -49,13 +49,13 @@ listen {name}
     http-check expect status 200
 """
 _CUTS = "    default-server on-marked-down shutdown-sessions\n"
-#: Else a client waits a second for each try at the one server, which is dead.
+#: With retries, a client would wait a second for each attempt at the one, dead, server.
 _ONCE = "    retries 0\n"
 
 
 @dataclass(frozen=True, slots=True)
 class Fronts:
-    """Where HAProxy listens."""
+    """HAProxy's listening addresses."""
 
     primary: Address
     replicas: Address
@@ -95,7 +95,7 @@ def configuration(members: Sequence[Member], fronts: Fronts, *, lag: str = "10MB
 
 
 def _server(member: Member, port: int) -> str:
-    # What another process says becomes words of a file.
+    # These values come from another process, and must not inject configuration.
     said = (member.name, member.host, member.api_url)
     if not all(re.fullmatch(r"[\w.:/\[\]-]+", word) for word in said):
         hint = "Start it, and ask again in a moment."
@@ -113,13 +113,13 @@ def _server(member: Member, port: int) -> str:
 
 
 def program() -> str | None:
-    """Return where HAProxy is installed, if it is."""
+    """Return the path of HAProxy, if it is installed."""
     return shutil.which("haproxy", path=f"{os.environ.get('PATH', '')}:/usr/sbin")
 
 
 @contextmanager
 def running(file: Path) -> Iterator[None]:
-    """Run HAProxy, with its log beside its file; `servers_up` tells when it routes."""
+    """Run HAProxy, logging next to its configuration. Poll `servers_up` to see when it routes."""
     found = program()
     if found is None:
         raise Refused("HAProxy is not installed", hint="apt-get install haproxy")

@@ -1,13 +1,12 @@
-"""Nodes as processes of this machine: started, watched, troubled and ended by their pid.
+"""Runs nodes as local processes, for the demo and the tests.
 
-The demo and the tests start nodes as a person would, with the `phantomdb` command of the running
-interpreter.
+Nodes are started as a user would, with the `phantomdb` command of the running interpreter.
 
-- A node is ready when it says so on stdout; nothing waits for a fixed time.
-- Every wait has a deadline, and ends at once if the node does.
-- Nodes are in process groups of their own, so Ctrl-C reaches only who started them. Leaving a
-  `Cluster` ends all of its processes, whatever happened inside.
-- A node keeps its ports for life: it can be killed and started again where others look for it.
+- A node is ready when it prints its ready line; nothing sleeps for a fixed time.
+- Every wait has a deadline, and ends at once if the node exits.
+- Each node has its own process group, so Ctrl-C reaches only the parent. Leaving a `Cluster` always
+  ends all of its processes.
+- A node keeps its ports, so it can be killed and restarted at the same addresses.
 """
 
 import json
@@ -25,15 +24,15 @@ from typing import Self
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Address, Clock, Random
 
-#: What runs a node. `-P` keeps the current directory out of the path: the installed package runs.
+#: Starts a node. `-P` keeps the current directory off the path, so the installed package runs.
 COMMAND = (sys.executable, "-P", "-m", "phantomdb", "start")
 #: How long a node may take until it serves; recovery of a large log is the longest part.
 START_S = 60.0
 #: How long a node may take to stop by itself; its own grace for sessions is 5 s.
 STOP_S = 15.0
-#: Memory of a node's storage engine: three of them fit beside other work.
+#: Engine memory per node, small enough for three nodes on a shared machine.
 MEMORY_BYTES = 128 << 20
-#: Memory of the statements of a node: as many large ones as a person runs on one machine.
+#: Statement memory per node, enough for a few large queries.
 SQL_MEMORY_BYTES = 1 << 30
 #: The end of a log that is shown when a node fails, in bytes.
 LOG_TAIL_BYTES = 2_000
@@ -45,7 +44,7 @@ _READY_BYTES_MAX = 4_096
 
 
 class NodeFailed(PhantomError):
-    """A node ended, or did not become ready, while it was needed."""
+    """A node exited unexpectedly, or did not become ready."""
 
 
 class Deadline:
@@ -57,12 +56,12 @@ class Deadline:
 
     @property
     def left_s(self) -> float:
-        """Seconds until then; 0 when it has passed."""
+        """Seconds until the deadline; 0 once it has passed."""
         return max(0.0, (self._end_ns - self._clock.monotonic_ns()) / 1e9)
 
 
 class NodeProcess:
-    """One node: a process that comes and goes, with a directory and ports that stay."""
+    """One node: a directory and ports, with a process that can be killed and restarted."""
 
     def __init__(
         self,
@@ -98,21 +97,21 @@ class NodeProcess:
 
     @property
     def pid(self) -> int:
-        """The process that runs."""
+        """The ID of the running process."""
         return self._running().pid
 
     @property
     def is_running(self) -> bool:
-        """Whether there is a process; a paused one is one."""
+        """Whether the process exists, even if it is paused."""
         return self._process is not None and self._process.poll() is None
 
     @property
     def is_wanted(self) -> bool:
-        """Whether it was started, and neither killed nor stopped since."""
+        """Whether the node was started, and has been neither killed nor stopped since."""
         return self._process is not None and self._killer is None and not self._is_stopping
 
     def start(self, *options: str) -> None:
-        """Start the process, this once with more options; `wait_ready` tells when it serves."""
+        """Start the process, with extra options for this run. See `wait_ready`."""
         assert not self.is_running, f"{self.name} runs"
         self._is_stopping = False
         self.directory.mkdir(parents=True, exist_ok=True)
@@ -149,7 +148,7 @@ class NodeProcess:
             raise self._failed(f"listens on {told}, not on {self.pg}")
 
     def watch(self, seconds: float) -> None:
-        """Let time pass while the node runs; raises `NodeFailed` at once if it ends."""
+        """Wait for `seconds`. Raises `NodeFailed` at once if the node exits."""
         try:
             code = self._running().wait(timeout=seconds)
         except subprocess.TimeoutExpired:
@@ -157,40 +156,40 @@ class NodeProcess:
         raise self._failed(f"ended with exit code {code}")
 
     def kill_soon(self) -> None:
-        """Let another process send SIGKILL, some milliseconds from now.
+        """Have a helper process send SIGKILL a few milliseconds from now.
 
-        The caller goes on at once and is in the middle of something when it happens. `kill` sees to
-        it that it has happened.
+        Returns at once, so that the kill interrupts the caller's next operation. Call `kill`
+        afterwards to make sure that it has happened.
         """
         command = ["sh", "-c", f"kill -9 {self.pid}"]
         self._killer = subprocess.Popen(command, process_group=0)  # noqa: S603 - a number
 
     def kill(self) -> None:
-        """End it with SIGKILL, as a crash does; returns when the process is gone."""
+        """Send SIGKILL, and wait until the process is gone."""
         process = self._running()
         process.kill()
         process.wait()
         self._close()
 
     def pause(self) -> None:
-        """Stop it where it stands (SIGSTOP); its connections stay open and silent."""
+        """Send SIGSTOP. The node's connections stay open but silent."""
         self._running().send_signal(signal.SIGSTOP)
 
     def resume(self) -> None:
-        """Let a paused process go on."""
+        """Resume a paused process."""
         self._running().send_signal(signal.SIGCONT)
 
     def ask_to_stop(self) -> None:
-        """Ask it to stop (SIGTERM), paused or not; `wait_stopped` waits."""
+        """Send SIGTERM, resuming the process if it is paused. See `wait_stopped`."""
         self._is_stopping = True
         if self.is_running:
             self._running().send_signal(signal.SIGTERM)
             self._running().send_signal(signal.SIGCONT)
 
     def wait_stopped(self, seconds: float = STOP_S) -> int | None:
-        """Wait for its end, and end it with SIGKILL after `seconds`.
+        """Wait for the process to exit, and kill it after `seconds`.
 
-        Returns the exit code, negative for a signal; `None` if it did not run.
+        Returns the exit code, which is negative for a signal, or `None` if it was not running.
         """
         if self._process is None:
             return None
@@ -203,12 +202,12 @@ class NodeProcess:
         return code
 
     def stop(self, seconds: float = STOP_S) -> int | None:
-        """Ask it to stop, and see to it."""
+        """Send SIGTERM and wait, as `wait_stopped` does."""
         self.ask_to_stop()
         return self.wait_stopped(seconds)
 
     def log_tail(self) -> str:
-        """Return the end of its log."""
+        """Return the end of the node's log."""
         if not self.log.exists():
             return ""
         with self.log.open("rb") as log:
@@ -233,7 +232,7 @@ class NodeProcess:
 
 
 class Cluster:
-    """Nodes that were started with one `--join` list; leaving it ends them all."""
+    """A context manager for nodes that share one `--join` list. Leaving it stops them all."""
 
     def __init__(
         self,
@@ -294,9 +293,9 @@ class Cluster:
         return next(node for node in self.nodes if node.name == name)
 
     def watch(self, seconds: float) -> None:
-        """Let time pass while all nodes run that were started and not killed.
+        """Wait for `seconds`.
 
-        Raises `NodeFailed` at once for one that has ended, or that ends meanwhile.
+        Raises `NodeFailed` at once if a node that should be running has exited.
         """
         wanted = [node for node in self.nodes if node.is_wanted]
         for node in wanted:
@@ -305,7 +304,7 @@ class Cluster:
             wanted[0].watch(seconds)
 
     def end(self) -> list[int | None]:
-        """End all processes, those that do not by themselves by SIGKILL; returns exit codes."""
+        """Stop all nodes, killing those that take too long, and return their exit codes."""
         try:
             for node in self.nodes:
                 node.ask_to_stop()
@@ -320,10 +319,10 @@ class Cluster:
 
 
 def free_ports(count: int, random: Random) -> list[int]:
-    """Return ports of the loopback interface that a node can listen on now.
+    """Return free ports on the loopback interface.
 
-    They lie below the range of outgoing connections. Inside it, a peer that dials a node which is
-    down can be given that very port for its own end, and so connect to itself and keep it.
+    They lie below the ephemeral range. Inside it, a peer that dials a stopped node could be
+    assigned that very port, connect to itself, and keep it.
     """
     first = _PORT_FIRST + int(random.random() * (_PORT_LAST - _PORT_FIRST) / 2)
     ports: list[int] = []

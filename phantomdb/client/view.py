@@ -1,8 +1,8 @@
-"""What a cluster says of itself: `/cluster` of a node's admin API, read and judged.
+"""Fetches and parses `/cluster` from the admin API.
 
-A node knows all replicas of the groups that it leads and only its own of others, so the whole is
-put together from the leaders' answers. An answer comes from another process, maybe of another
-version: what is missing or wrong in it is an error of its own, never a crash.
+A node knows all replicas only for the groups that it leads, so the full view is merged from the
+leaders' responses. A response may come from another version or another program: an invalid one
+raises `NotANode`.
 """
 
 import http.client
@@ -12,25 +12,25 @@ from dataclasses import dataclass, field, replace
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Address
 
-#: An answer beyond this is not read, in bytes: a thousand groups take a tenth of it.
+#: The most that is read of a response. A thousand groups need a tenth of this.
 ANSWER_BYTES_MAX = 4 << 20
 
 
 class Unreachable(PhantomError, sqlstate="08001"):
-    """Nobody answers there."""
+    """The address does not respond."""
 
 
 class NotANode(Unreachable):
-    """Somebody answers there, but not as the admin API of a node."""
+    """The address responds, but not as a node's admin API."""
 
 
 class NoSuchGroup(PhantomError):
-    """The cluster tells of no group with that number."""
+    """The cluster reports no group with that number."""
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node, as another one sees it; `lag` is in bytes, `None` where it is not known."""
+    """A member as another node sees it. `lag` is in bytes, or `None` if unknown."""
 
     name: str
     role: str
@@ -40,26 +40,26 @@ class Member:
     api_url: str
     timeline: int
     lag: int | None
-    #: Free bytes of its disk, if it has told.
+    #: Free disk space in bytes, if reported.
     disk_free: int | None = None
-    #: Bytes that its statements hold, and may hold, if it has told.
+    #: Bytes that its statements hold, and their limit, if reported.
     sql_held: int | None = None
     sql_limit: int | None = None
-    #: How old what it has may be, and bytes that it has applied, if it has told.
+    #: Its lag in time, and the bytes that it has applied, if reported.
     lag_ms: int | None = None
     position: int | None = None
-    #: The port of its readers' listener; 0 without one.
+    #: The port of `--listen-pg-read`, or 0.
     read_port: int = 0
     version: str = ""
     tags: dict[str, object] = field(default_factory=dict)
 
     @property
     def admin(self) -> Address:
-        """Its admin API; raises `ValueError` if it has not told where that is."""
+        """The admin address. Raises `ValueError` if the member has not reported it."""
         return _address(self.api_url)
 
     def trouble(self) -> str:
-        """Return what is wrong with it, as a sentence; empty if it runs."""
+        """Return a sentence that describes the member's problem, or "" if it is healthy."""
         if self.state in ("running", "streaming"):
             return ""
         if self.state == "degraded" and self.disk_free is not None:
@@ -90,13 +90,13 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class ClusterView:
-    """Members and groups; `network` is empty if a node of another version tells none."""
+    """Members and groups. `network` is empty if the node's version does not report it."""
 
     members: tuple[Member, ...]
     groups: tuple[Group, ...]
     network: str = ""
     is_paused: bool = False
-    #: A switchover to come: `at`, `from`, and perhaps `to`.
+    #: A scheduled switchover: `at`, `from`, and optionally `to`.
     scheduled: dict[str, str] = field(default_factory=dict)
 
     @property
@@ -110,7 +110,7 @@ class ClusterView:
         return troubled + [f"group {g.id} has no leader" for g in self.groups if g.leader is None]
 
     def notices(self) -> list[str]:
-        """Return what operators have set that others should know, in sentences."""
+        """Return sentences about maintenance mode and a scheduled switchover."""
         when = " ".join(f"{word} {value}" for word, value in self.scheduled.items())
         paused = ["Maintenance mode: on"] if self.is_paused else []
         return paused + ([f"Switchover scheduled {when}"] if when else [])
@@ -123,15 +123,15 @@ class ClusterView:
         raise NoSuchGroup(f"the cluster tells of no group {number}")
 
     def lag(self, node: str) -> int | None:
-        """Return how many entries a node misses; `None` if a group does not tell of it."""
+        """Return a node's largest lag in entries, or `None` if some group does not report it."""
         lags = [[r.lag for r in group.replicas if r.node == node] for group in self.groups]
         return max((lag[0] for lag in lags), default=0) if all(lags) else None
 
 
 def look(address: Address, timeout_s: float) -> ClusterView:
-    """Return the cluster as `address` and the leaders that it names tell of it.
+    """Return the cluster as seen by `address`, with each group as seen by its leader.
 
-    Raises `Unreachable` and `NotANode` for `address`; a silent leader's groups stay as they are.
+    Raises `Unreachable` or `NotANode` for `address`. An unreachable leader is skipped.
     """
     view = ask(address, timeout_s)
     own = f"http://{address}/"
@@ -150,7 +150,7 @@ def look(address: Address, timeout_s: float) -> ClusterView:
 
 
 def ask(address: Address, timeout_s: float) -> ClusterView:
-    """Return what one node says; raises `Unreachable`, `NotANode`."""
+    """Return one node's view. Raises `Unreachable` or `NotANode`."""
     connection = http.client.HTTPConnection(address.host, address.port, timeout=timeout_s)
     try:
         connection.request("GET", "/cluster")
@@ -171,7 +171,7 @@ def ask(address: Address, timeout_s: float) -> ClusterView:
 
 
 def read(body: bytes, address: Address) -> ClusterView:
-    """Return what a node at `address` has said; raises `NotANode`."""
+    """Parse the `/cluster` response of the node at `address`. Raises `NotANode`."""
     try:
         return _view(body)
     except (ValueError, TypeError, KeyError, AttributeError) as error:
@@ -179,7 +179,7 @@ def read(body: bytes, address: Address) -> ClusterView:
 
 
 def is_ready(address: Address, timeout_s: float) -> bool:
-    """Whether a node's `/readiness` says so; a silent one is not ready."""
+    """Whether a node's `/readiness` returns 200. An unreachable node is not ready."""
     connection = http.client.HTTPConnection(address.host, address.port, timeout=timeout_s)
     try:
         connection.request("GET", "/readiness")

@@ -1,1 +1,1 @@
-"""Which nodes are a cluster: formation, members, what is known of their health."""
+"""Cluster management: formation, membership, links and members' health."""

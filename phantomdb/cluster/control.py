@@ -1,7 +1,6 @@
-"""What peers say beside consensus: each message goes to whom it concerns.
+"""Dispatches control messages from peers.
 
-A peer may be of another version, or broken: what is no message of ours costs a line of the log and
-nothing else.
+A peer may be faulty or run another version, so an invalid message is logged and ignored.
 """
 
 import logging
@@ -18,7 +17,7 @@ logger = logging.getLogger(__name__)
 
 
 class Control:
-    """Takes messages of the control plane."""
+    """Passes each control message to its handler."""
 
     def __init__(self, reports: Reports, disks: Disks, roster: Roster, switcher: Switcher) -> None:
         self._roster = roster
@@ -27,7 +26,7 @@ class Control:
         self._disks = disks
 
     def received(self, event: ControlReceived) -> None:
-        """Take one."""
+        """Handle one message."""
         try:
             self._take(event.peer, event.message)
         except (MalformedMessage, TypeError, ValueError) as error:
@@ -45,4 +44,4 @@ class Control:
             case DiskReport() as report:
                 self._disks.heard(peer, report)
             case _:
-                pass  # Of formation or of a handshake: it has its own listener.
+                pass  # Formation and handshake messages belong on a new connection.

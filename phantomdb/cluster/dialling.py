@@ -1,4 +1,4 @@
-"""How a node speaks to one that it has no link with: it dials, says one thing, is answered."""
+"""Sends one message to a node without a link, and receives one response."""
 
 from phantomdb.base.world import Address, Network
 from phantomdb.core import NobodyAnswers, Reactor
@@ -8,16 +8,16 @@ from phantomdb.wire.messages import Candidate, MalformedMessage, Message
 
 
 class Dialler:
-    """Dials by name: the reactor knows numbers only, for to look a name up is to wait."""
+    """Dials by host name. The reactor takes only IP addresses, because resolving blocks."""
 
     def __init__(self, reactor: Reactor, network: Network) -> None:
         self._reactor = reactor
         self._network = network
 
     async def dial(self, address: Address, message: Message) -> Answered:
-        """Say something to whoever is at an address; the answer's connection is the caller's.
+        """Send a message and return the response. The caller owns its connection.
 
-        Raises `OSError` if nobody answers at any of the addresses that the name has.
+        Raises `OSError` if none of the host's addresses responds.
         """
         encoded = messages.encode(message)
         failed: OSError = NobodyAnswers(f"{address} has no address")
@@ -29,9 +29,9 @@ class Dialler:
         raise failed
 
     async def ask(self, address: Address, message: Message) -> Message:
-        """Return the answer of whoever is at an address.
+        """Send a message, close the connection, and return the decoded response.
 
-        Raises `OSError` if nobody answers, `MalformedMessage` for what is no answer.
+        Raises `OSError` if there is no response, and `MalformedMessage` for an invalid one.
         """
         answered = await self.dial(address, message)
         self._reactor.close(answered.connection)

@@ -1,17 +1,16 @@
-"""What is known of the disks of this node and of the others.
+"""The state of this node's disk, and the latest reports of the others'.
 
-The core watches its own and tells when it gets full, when it has room again, and how long it has
-not answered. The others' reports are news of a moment ago. Nothing here decides: the core refuses
-writes and hands leaderships over by itself.
+This module makes no decisions. The core monitors the local disk, and refuses writes and transfers
+leaderships by itself.
 """
 
 from phantomdb.core import Node
 from phantomdb.core.events import DiskChanged
 from phantomdb.wire.messages import DiskReport
 
-#: A disk that has not answered for so long is stalled, in milliseconds: it is no slow one.
+#: A disk with an operation pending for longer than this is stalled, and not merely slow.
 STALL_MS = 1_000
-#: Of a node that has not told of its disk yet.
+#: Stands in for a node that has not reported yet.
 _UNKNOWN = DiskReport(is_short=False, free=0, total=0, reserve=0)
 
 
@@ -24,7 +23,7 @@ class Disks:
         self._told: dict[int, DiskReport] = {}
 
     def changed(self, disk: DiskChanged) -> None:
-        """Take the core's news of its own disk."""
+        """Record a change in the local disk's free space."""
         self._is_short = disk.room != "enough"
 
     def has_free_space(self) -> bool:
@@ -32,20 +31,20 @@ class Disks:
         return not self._is_short
 
     def stalled_s(self) -> float:
-        """Return for how many seconds this node's disk has not answered; 0 if it does."""
+        """Return how long the local disk has been stalled, or 0 if it is not."""
         report = self.report()
         return report.pending_ms / 1_000 if is_stalled(report) else 0.0
 
     def is_fit(self) -> bool:
-        """Whether this node's disk lets it lead: it has room, and answers."""
+        """Whether the local disk is fit for a leader: neither full nor stalled."""
         return self.has_free_space() and not self.stalled_s()
 
     def heard(self, node: int, report: DiskReport) -> None:
-        """Take another node's report."""
+        """Store another node's report."""
         self._told[node] = report
 
     def report(self) -> DiskReport:
-        """Return what the core knows of this node's disk."""
+        """Return a current report of the local disk."""
         stats = self._node.stats()
         return DiskReport(
             is_short=bool(stats["disk_short"]),
@@ -63,5 +62,5 @@ class Disks:
 
 
 def is_stalled(report: DiskReport) -> bool:
-    """Whether a disk does not answer."""
+    """Whether a report shows an unresponsive disk."""
     return report.pending_ms > STALL_MS

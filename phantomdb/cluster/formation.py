@@ -1,15 +1,14 @@
-"""How nodes that were started with the same `--join` list become one cluster.
+"""Forms one cluster from nodes that were started with the same `--join` list.
 
-1. A node without data has a random name of its own, durable in its directory, and asks every
-   address of the list who it is.
-2. All answer with a name, the same list and no cluster: the node with the lowest address sends the
-   others a `Form`; its hash is the cluster. A node accepts one formation in its life, durably
-   before it answers.
-3. Somebody answers with a `Form`: a cluster was formed before. A node that it names (by name, not
-   by address: a wiped disk is a new node) accepts it too; others are told that they are not
-   members.
-4. Otherwise it waits and says for whom. One list cannot make two clusters: each needs a majority,
-   and a node accepts one.
+1. A new node stores a random UUID in its directory, and probes every address of the list.
+2. If all respond with the same list and no cluster, the node with the lowest address sends a
+   `Form`, whose hash is the cluster's ID. A node accepts only one `Form` in its life, and makes it
+   durable before responding.
+3. If a node responds with a `Form`, the cluster already exists. The probing node accepts it if it
+   lists that node's UUID, and is refused otherwise: a wiped disk is a new node.
+4. Otherwise the node waits, and logs the missing addresses.
+
+One list cannot form two clusters, because each needs a majority and a node accepts only one.
 """
 
 import hashlib
@@ -27,16 +26,16 @@ from phantomdb.wire.messages import Candidate, Form, Formed, MalformedMessage, M
 
 logger = logging.getLogger(__name__)
 
-#: How long one address may take to answer, in seconds.
+#: The timeout of one probe.
 ASK_S = 2.0
-#: Between two rounds of questions, in seconds.
+#: The interval between rounds of probes.
 ROUND_S = 0.25
-#: How often it is said for whom we wait, in seconds.
+#: The interval between log lines about missing nodes.
 SAY_S = 5.0
 #: Sizes of a cluster that the launcher forms.
 SIZES = (1, 3)
 
-#: Asks whoever is at an address; raises `OSError` if nobody answers, `MalformedMessage`.
+#: Sends a message and returns the response. Raises `OSError` or `MalformedMessage`.
 Ask = Callable[[Address, Message], Awaitable[Message]]
 
 
@@ -46,7 +45,7 @@ class NotAMember(PhantomError, sqlstate="08004"):
 
 @dataclass(frozen=True, slots=True)
 class Self:
-    """A node before it is formed."""
+    """This node's identity and advertised addresses."""
 
     uuid: bytes
     name: str
@@ -56,7 +55,7 @@ class Self:
 
 
 def check_list(join: Sequence[Address], own: Address) -> tuple[Address, ...]:
-    """Return the list in its order; raises `UsageError` for one that cannot be meant."""
+    """Return the `--join` list sorted. Raises `UsageError` if it is invalid."""
     members = tuple(sorted(set(join)))
     if len(members) != len(join):
         raise UsageError("--join names an address twice", hint="Name each node once.")
@@ -74,18 +73,18 @@ def check_list(join: Sequence[Address], own: Address) -> tuple[Address, ...]:
 
 
 def hash_of_list(members: Sequence[Address]) -> bytes:
-    """Return what nodes compare to know that they were given the same list."""
+    """Return the hash by which nodes check that they have the same list."""
     return hashlib.sha256("\n".join(str(member) for member in sorted(members)).encode()).digest()
 
 
 def cluster_of(form: Form) -> int:
-    """Return the cluster that a formation makes: 64 bits of its hash, never 0."""
+    """Return a formation's cluster ID: 64 bits of its hash, never 0."""
     digest = hashlib.sha256(messages.encode(form)).digest()
     return int.from_bytes(digest[:8], "big") or 1
 
 
 def answer_as_member(form: Form, message: Message) -> Message:
-    """Answer a question of formation as a node that has accepted `form`, in this life or before."""
+    """Respond to a formation message as a node that has already accepted `form`."""
     if isinstance(message, Probe):
         return form
     if isinstance(message, Form):
@@ -94,7 +93,7 @@ def answer_as_member(form: Form, message: Message) -> Message:
 
 
 class Formation:
-    """Forms a cluster, or finds the one that was formed; answers others who try the same."""
+    """Forms a cluster or finds the existing one, and responds to nodes that do the same."""
 
     def __init__(
         self,
@@ -120,7 +119,7 @@ class Formation:
         return {str(address): why for address, why in self._heard.items() if why}
 
     def answer(self, message: Message) -> Message:
-        """Answer a node that asks or that wants to form; an accepted formation is durable first."""
+        """Respond to a `Probe` or `Form`. An accepted `Form` is made durable first."""
         if self._form is not None:
             return answer_as_member(self._form, message)
         if isinstance(message, Probe):
@@ -144,7 +143,7 @@ class Formation:
         )
 
     def _take(self, form: Form) -> bool:
-        """Accept a formation that names this node; the same again changes nothing."""
+        """Accept a formation that lists this node. Accepting the same one again does nothing."""
         if self._form is not None:
             return self._form == form
         listed = form.listed()
@@ -243,5 +242,5 @@ class Formation:
         async with trio.open_nursery() as nursery:
             for address in candidates:
                 if address != self._own.peer:
-                    # Who does not hear of it now asks, and is answered with it.
+                    # A node that misses this gets it in response to its next probe.
                     nursery.start_soon(self._exchange, address, form)

@@ -1,8 +1,7 @@
-"""The peer listener: the first message of a connection says what it is for.
+"""Handles the first message of each connection to the peer listener.
 
-A question of formation is answered in every life of a node: before it is formed with what it is,
-afterwards with its formation, so that a member which missed it learns of it. Streams of peer links
-are taken once it is formed.
+Formation messages are answered at any time, so that a member that missed the formation can learn of
+it later. Links are accepted only once this node has joined its cluster.
 """
 
 import logging
@@ -16,7 +15,7 @@ from phantomdb.wire.messages import Hello, MalformedMessage, Message
 
 logger = logging.getLogger(__name__)
 
-#: Answers a question of formation; raises `MalformedMessage` for anything else.
+#: Responds to a formation message. Raises `MalformedMessage` for any other.
 Answer = Callable[[Message], Message]
 
 
@@ -29,11 +28,11 @@ class Greetings:
         self._links: Links | None = None
 
     def open_links(self, links: Links) -> None:
-        """Take peer links from now on."""
+        """Accept peer links from now on."""
         self._links = links
 
     def heard(self, first: FirstHeard) -> None:
-        """Take the first message of a connection."""
+        """Handle the first message of a connection."""
         try:
             self._take(first)
         except MalformedMessage as error:

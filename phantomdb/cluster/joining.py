@@ -1,10 +1,8 @@
-"""How a node comes to its cluster: it is the directory's own, or it is formed now.
+"""Opens a node's data directory, forming a cluster first if it has none.
 
-1. A directory that was formed in an earlier life says all, and is opened.
-2. Another one gets a name, and forms a cluster with the nodes of the `--join` list, or alone.
-3. What it accepts is durable in the directory before anybody hears of it. Then that is opened.
-
-Others may ask at any time how far this node is; it answers in every life.
+A new directory forms a cluster with the nodes of the `--join` list, or alone. The accepted
+formation is durable before any other node learns of it. Formation messages from other nodes are
+answered throughout, and after every restart.
 """
 
 import logging
@@ -29,7 +27,7 @@ logger = logging.getLogger(__name__)
 
 
 class Joining:
-    """Brings one node to its cluster."""
+    """Joins one node to its cluster."""
 
     def __init__(
         self,
@@ -44,7 +42,7 @@ class Joining:
         self._open_core = open_core
         self._ask = ask
         self._formation: Formation | None = None
-        #: The message that founded the cluster, once the directory is open.
+        #: The `Form` message that founded the cluster, once the directory is open.
         self._bootstrap_record = b""
 
     @property
@@ -53,7 +51,7 @@ class Joining:
         return self._formation.missing if self._formation else {}
 
     async def join(self, own: Self) -> Node:
-        """Return the node's core, open; `own` has no uuid yet."""
+        """Return the opened node. `own` has no UUID yet."""
         try:
             node = self._open_core()
         except NotFormed:
@@ -63,10 +61,10 @@ class Joining:
         return node
 
     def answer(self, message: Message) -> Message:
-        """Answer a question of formation; raises `MalformedMessage` for what is none."""
+        """Respond to a formation message. Raises `MalformedMessage` for any other."""
         if self._formation is not None:
             return self._formation.answer(message)
-        # Formed in an earlier life, or not known yet: then the other asks again.
+        # Until the directory is open there is no record, and the sender retries.
         form = messages.decode(self._bootstrap_record) if self._bootstrap_record else None
         if not isinstance(form, Form):
             raise MalformedMessage(f"{type(message).__name__} before this node is open")

@@ -1,10 +1,10 @@
-"""Numbered entries in the system group that are only appended to: audit, decisions, history.
+"""Append-only logs in the system group: the audit log, decisions, and the history of primaries.
 
-- An entry commits together with the rows that it tells of, or neither does.
-- Each has the hash of the one before it, so one that was changed or taken out is seen.
-- The oldest go as new ones come.
+- An entry commits atomically with the rows that it describes.
+- Each entry has the hash of the previous one, which reveals a changed or removed entry.
+- The oldest entries are deleted as new ones arrive.
 
-    key 0   the newest entry, once more: who appends names its version
+    key 0   a copy of the newest entry; an append is conditional on its version
     key n   JSON {"id": n, "time": .., .., "previous": SHA-256 of the bytes of entry n - 1}
 """
 
@@ -19,11 +19,11 @@ from phantomdb.catalog.keys import SYSTEM_GROUP
 from phantomdb.core import Node
 from phantomdb.core.rows import RowSpan, RowWrite
 
-#: Entries that a journal keeps: years of what people do, in some tens of megabytes.
+#: Entries kept per journal: years of operators' actions, in some tens of megabytes.
 KEPT = 100_000
-#: Entries that are read at once.
+#: The most entries in one read.
 PAGE_MAX = 1_000
-#: How often it is tried to append while others do.
+#: Attempts at an append that conflicts with others.
 _TRIES = 16
 
 Entry = dict[str, object]
@@ -31,15 +31,15 @@ Entry = dict[str, object]
 
 @dataclass(frozen=True, slots=True)
 class Journal:
-    """One of them, by its relation."""
+    """One journal, identified by its relation."""
 
     node: Node
     relation: int
 
     async def append(self, entry: Mapping[str, object], beside: Sequence[RowWrite] = ()) -> None:
-        """Write an entry, and other rows with it. Cancelled, it may still happen.
+        """Write an entry atomically with the rows `beside`. If cancelled, it may still commit.
 
-        Raises what `Node.write_rows` does; `Conflict` if a row `beside` is not as it was seen.
+        Raises as `Node.write_rows` does, including `Conflict` if a row `beside` has changed.
         """
         for left in reversed(range(_TRIES)):
             try:
@@ -51,7 +51,7 @@ class Journal:
                 return
 
     async def writes(self, entry: Mapping[str, object]) -> list[RowWrite]:
-        """Return what appends an entry unless somebody else has appended one first."""
+        """Return the writes that append an entry. They conflict with a concurrent append."""
         [heads] = await self.node.read_rows(SYSTEM_GROUP, [RowSpan(self.relation, [0])])
         number = json.loads(heads[0].value)["id"] + 1 if heads else 1
         previous = _digest(heads[0].value) if heads else ""
@@ -65,9 +65,9 @@ class Journal:
         ]
 
     async def read(self, count: int, *, upto: int | None = None) -> list[Entry]:
-        """Return the last entries, or those `upto` a number; the oldest is the first.
+        """Return the latest `count` entries, or those ending at `upto`, oldest first.
 
-        Raises what `Node.read_rows` does, and `Corrupted` if they do not follow each other.
+        Raises as `Node.read_rows` does, and `Corrupted` if the hash chain is broken.
         """
         assert 0 < count <= PAGE_MAX, f"{count} entries at once"
         [heads] = await self.node.read_rows(SYSTEM_GROUP, [RowSpan(self.relation, [0])])

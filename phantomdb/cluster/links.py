@@ -1,15 +1,14 @@
-"""Links between nodes: whom this node dials, who may be a peer, which links are up.
+"""Links between nodes: dialling, validating peers, and tracking which links are up.
 
-The bytes of a link are the reactor's: two streams, 0 for consensus and control, 1 for bulk, so that
-a large answer delays no vote. Both sides of a pair dial; the node with the lower id first, the
-other a second later. The newest link wins: it carries the newest state of the peer. A link that
-fails is dialled again after 0.1 to 3 s, one attempt at a time, and none while another is up.
+The reactor moves a link's bytes on two streams: 0 for consensus and control, and 1 for bulk data,
+so that a large result never delays a vote. The handshake is one `Hello` each way on each stream.
 
-A handshake is one `Hello` each way on each stream, and nothing else before.
+Both nodes of a pair dial, the one with the lower ID first and the other a second later. The newest
+link wins. A failed link is redialled after 0.1 to 3 s, one attempt at a time.
 
-A directory that was copied and started twice would vote twice and acknowledge what only one of the
-two has. So each node remembers the newest life of each peer that it was linked with. It refuses an
-older one, and another process with the same count of starts (TAKEN); the one that is told so ends.
+A data directory that was copied and started twice could vote twice. So each node remembers every
+peer's newest incarnation, and refuses an older one or a second process with the same one (TAKEN).
+The refused process exits.
 """
 
 import logging
@@ -31,7 +30,7 @@ logger = logging.getLogger(__name__)
 
 #: Streams of a pair of nodes.
 STREAMS = (0, 1)
-#: A link's name has so many bytes.
+#: The length of a link's ID.
 NAME_BYTES = 16
 _RETRY_FIRST_S = 0.1
 _RETRY_MAX_S = 3.0
@@ -39,18 +38,18 @@ _HIGHER_DIALS_AFTER_S = 1.0
 
 
 class LinkRefused(Exception):
-    """The peer does not want this link, or is not whom we want."""
+    """The peer rejected the link, or is not the expected peer."""
 
 
 @dataclass(slots=True, eq=False)
 class _Peer:
     """What is known of the link to a peer."""
 
-    #: Where it has said that it is.
+    #: The address from the peer's last `Hello`.
     told: Address | None = None
-    #: What its release can read, as it has said last.
+    #: The feature bits from the peer's last `Hello`.
     features: int = 0
-    #: The name of the link that is up.
+    #: The ID of the link that is up.
     up: bytes | None = None
     #: Set, and replaced, whenever a link of this peer has come or gone.
     changed: trio.Event = field(default_factory=trio.Event)
@@ -63,7 +62,7 @@ class _Peer:
 
 @dataclass(slots=True, eq=False)
 class _Arriving:
-    """A link that is not complete: who says to be the peer, and which streams have come."""
+    """A link whose handshake is incomplete: the claimed peer, and the streams so far."""
 
     node: int
     incarnation: int
@@ -73,11 +72,11 @@ class _Arriving:
 
 @dataclass(frozen=True, slots=True)
 class Where:
-    """Where nodes are, as far as others than their links tell."""
+    """Sources of peer addresses other than the links themselves."""
 
-    #: What peers are told of this node.
+    #: This node's advertised peer address.
     own: Address
-    #: Where a member has said in its row that it is.
+    #: Returns the address in a member's row of the system group.
     in_rows: Callable[[int], Address | None]
     #: The list that this node was started with.
     join: Sequence[Address] = ()
@@ -106,9 +105,9 @@ class Links:
         self._where = where
         self._peers = {peer: _Peer() for peer in node.members if peer != node.id}
         self._arriving: dict[bytes, _Arriving] = {}
-        #: Drawn by this process: no other has it, whatever directory it was given.
+        #: A random value that distinguishes this process from any other with the same directory.
         self._life = random.randbytes(16)
-        #: The newest life of each peer that there was a link with: its start's number and name.
+        #: Each peer's newest incarnation, with that process's random value.
         self._lives: dict[int, tuple[int, bytes]] = {}
         self._is_finishing = False
 
@@ -118,13 +117,13 @@ class Links:
         return frozenset(number for number, peer in self._peers.items() if peer.up is not None)
 
     def reading(self, feature: int) -> frozenset[int]:
-        """Return those of them whose release has a feature."""
+        """Return the connected peers that support a feature."""
         return frozenset(it for it in self.connected if self._peers[it].features & feature)
 
     async def finish(self) -> None:
-        """Send what waits for the peers, say that it is all, and wait until they have hung up.
+        """Flush and half-close all links, and wait until the peers have closed them.
 
-        Closed at once, a link would be reset, and take the last answers with it.
+        Closing at once would reset the connections and lose the last responses.
         """
         self._is_finishing = True
         self._reactor.finish_links()
@@ -132,16 +131,16 @@ class Links:
             while peer.up is not None:
                 await peer.changed.wait()
 
-    # What the reactor tells.
+    # Events from the reactor.
 
     def came(self, event: LinkUp) -> None:
-        """Take that a link is up."""
+        """Record that a link is up."""
         self._arriving.pop(event.link, None)
         logger.info("peer %d is up", event.peer)
         self._peers[event.peer].change(event.link)
 
     def went(self, event: LinkDown) -> None:
-        """Take that a link is down, or has come to nothing."""
+        """Record that a link is down, or failed during its handshake."""
         self._arriving.pop(event.link, None)
         peer = self._peers[event.peer]
         if peer.up == event.link:
@@ -152,11 +151,10 @@ class Links:
             peer.change(peer.up)
 
     def greeted(self, connection: int, hello: Hello, certified: str | None) -> None:
-        """Take a stream that a peer has dialled, or tell it why not.
+        """Accept a stream that a peer has dialled, or send it a `Refusal`.
 
-        `certified` is the node that its certificate names, where links are encrypted.
-
-        Raises `MalformedMessage` for a link without a name.
+        `certified` is the node named by the peer's certificate, if links use TLS. Raises
+        `MalformedMessage` for an invalid link ID.
         """
         if self._is_finishing:
             self._reactor.close(connection)
@@ -174,7 +172,7 @@ class Links:
             self._reactor.say_last(connection, messages.encode(refusal))
 
     def _adopt(self, connection: int, hello: Hello, answer: Hello | None) -> bool:
-        """Make a connection a stream of its link; false if that has it already."""
+        """Add a connection to its link as a stream. Return false if it conflicts with another."""
         link = self._arriving.get(hello.link)
         if link is None:
             link = _Arriving(hello.node, hello.incarnation, hello.life)
@@ -223,10 +221,10 @@ class Links:
                     logger.warning("peer %d at %s: %s", number, address, error)
 
     def addresses(self, number: int) -> list[Address]:
-        """Where a peer may be, the newest news first.
+        """Return the addresses at which a peer may be, the most recent first.
 
-        Nodes come back elsewhere. Who has moved tells whom it dials; where all have moved, the list
-        that this node was started with may name where they are now.
+        A node that has moved announces its address when it dials. If all nodes have moved, only the
+        `--join` list has the new addresses.
         """
         at_formation = {n: Address.parse(text) for n, (_, text) in self._node.members.items()}
         newest = [self._peers[number].told, self._where.in_rows(number), at_formation[number]]
@@ -248,7 +246,7 @@ class Links:
                     taken.append(answered.connection)
                     answer = messages.decode(answered.message)
                     said = self._checked(answer, number, answered.certified)
-                    # Of its own it says who it is; which link this is, we do.
+                    # The peer supplies its identity, but the dialler names the link.
                     hello = replace(said, link=name, stream=stream)
                     if not self._adopt(answered.connection, hello, None):
                         raise LinkRefused("another life of the peer has answered its other stream")
@@ -293,10 +291,10 @@ class Links:
             raise LinkRefused(f"{refusal.code}: {refusal.detail}")
         return answer
 
-    # Who may be a peer.
+    # Validation of peers.
 
     def _refusal(self, hello: Hello, certified: str | None) -> Refusal | None:
-        """Why a peer is not wanted, if so."""
+        """Return the reason to reject a peer, if any."""
         node = self._node
         if hello.cluster != node.cluster.to_bytes(8, "big"):
             return Refusal("WRONG_CLUSTER", f"this is cluster {node.cluster:016x}")
@@ -315,11 +313,11 @@ class Links:
         return Refusal("TAKEN", taken) if taken else None
 
     def _taken(self, peer: int, incarnation: int, life: bytes) -> str:
-        """Why a process is not the peer that this node was linked with last, if so."""
+        """Return why a process cannot be the peer's current one, or "" if it can."""
         newest, its_life = self._lives.get(peer, (0, b""))
         if incarnation < newest:
             return f"node {peer} was started {newest} times, and this is start {incarnation}"
-        # A release that draws no life cannot be told from its twin.
+        # An older release sends no `life`, so its copies cannot be detected.
         if incarnation == newest and its_life and life not in (b"", its_life):
             return f"node {peer} was copied before its start {incarnation}"
         return ""

@@ -18,7 +18,7 @@ from phantomdb.core.rows import RowSpan, RowWrite
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node of the cluster; addresses are empty until its own row has told them."""
+    """A member of the cluster. `pg` and `admin` are empty until its row has been read."""
 
     node: int
     name: str
@@ -31,7 +31,7 @@ class Membership:
     """The members, as far as this node knows them."""
 
     def __init__(self, node: Node, own: Self) -> None:
-        """Begin with what the formation says of all and what `own` says of this node."""
+        """Start with the formation's members, and this node's addresses from `own`."""
         self._node = node
         self._members = {
             number: Member(number, name, address, "", "")
@@ -42,38 +42,38 @@ class Membership:
 
     @property
     def members(self) -> Mapping[int, Member]:
-        """All of them, by their numbers."""
+        """All members, by number."""
         return self._members
 
     @property
     def own(self) -> Member:
-        """The node that runs here."""
+        """This node."""
         return self._members[self._node.id]
 
     @property
     def is_complete(self) -> bool:
-        """Whether every node has told where its listeners are."""
+        """Whether every member's addresses are known."""
         return all(member.pg for member in self._members.values())
 
     def peer_address(self, number: int) -> Address | None:
-        """Return where a node's peer listener is, as far as is known here."""
+        """Return a member's peer address, if a valid one is known."""
         try:
             return Address.parse(self._members[number].peer)
         except ValueError:
-            return None  # A row may say anything.
+            return None  # The row's contents are not validated.
 
     async def announce(self) -> None:
-        """Write this node's own row; raises what `Node.write_rows` does."""
+        """Write this node's row. Raises as `Node.write_rows` does."""
         own = self.own
         row = cbor2.dumps([own.node, own.name, own.peer, own.pg, own.admin])
         key: Key = [own.node]
         await self._node.write_rows(SYSTEM_GROUP, [RowWrite(NODES, key, row, seen=None)])
 
     async def learn(self) -> None:
-        """Read all rows; raises what `Node.read_rows` does."""
+        """Read the other members' rows. Raises as `Node.read_rows` does."""
         [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(NODES)])
         for row in rows:
             # A newer node may have appended fields.
             number, name, peer, pg_address, admin_address = cbor2.loads(row.value)[:5]
-            if number != self._node.id:  # Its own may be of a former life still.
+            if number != self._node.id:  # This node's row may predate its restart.
                 self._members[number] = Member(number, name, peer, pg_address, admin_address)

@@ -1,9 +1,9 @@
-"""Temporary tables whose sessions have ended: which schemas are to go, and who drops them.
+"""Drops the temporary schemas of sessions that have ended.
 
-A schema says which session of which life of which node it belongs to. A node drops what its own
-sessions have left, also those of its former lives. For a node that does not come back the leader of
-the rows does it. Should that node live after all, its sessions end before they notice: a session
-without its schema runs nothing more (`rust_core/node/src/session/temporary.rs`).
+A schema's name identifies its node, incarnation and session. Each node drops its own orphans,
+including those from before a restart. The rows' leader drops those of a node that stays
+unreachable. If that node is in fact alive, its sessions end before they can run another statement
+(`rust_core/node/src/session/temporary.rs`).
 """
 
 from collections.abc import Callable, Collection
@@ -15,23 +15,21 @@ from phantomdb.catalog.keys import FIRST_SET
 from phantomdb.core import Node
 from phantomdb.core.node import TemporarySchema
 
-#: A node that the leader had no link to for so long is given up, and its sessions with it, in
-#: seconds.
+#: After this long without a link to a node, the leader drops its sessions' schemas.
 GIVEN_UP_S = 30.0
-#: Two looks that are further apart say nothing of the time between them: this node may have been
-#: paused, and others back long since.
+#: A longer gap between two checks resets all absences: this node may have been paused.
 LATE_S = 15.0
 
 
 def is_left(schema: TemporarySchema, own: int, given_up: Collection[int]) -> bool:
-    """Return whether node `own` is to drop a schema; it has `given_up` some others."""
+    """Whether node `own` should drop a schema, given the nodes that it has `given_up` on."""
     if schema.node == own:
         return not schema.lives
     return schema.node in given_up
 
 
 class Absences:
-    """Since when members are away, as one node sees it."""
+    """Tracks how long each member has been disconnected from this node."""
 
     def __init__(self, members: Collection[int]) -> None:
         self._members = members
@@ -39,7 +37,7 @@ class Absences:
         self._looked = 0.0
 
     def given_up(self, connected: Collection[int], now: float) -> frozenset[int]:
-        """Return who has been away for too long; to be asked again and again."""
+        """Return the members that have been disconnected too long. Call this regularly."""
         if now - self._looked > LATE_S:
             self._since = {}
         self._looked = now
@@ -49,28 +47,27 @@ class Absences:
 
 
 class OrphanedSchemas:
-    """Drops what sessions have left."""
+    """Finds and drops orphaned temporary schemas."""
 
     def __init__(self, node: Node, connected: Callable[[], Collection[int]]) -> None:
-        """`connected` are the peers that are linked."""
+        """`connected` returns the peers that currently have a link."""
         self._node = node
         self._connected = connected
         self._absences = Absences([number for number in node.members if number != node.id])
         self._has_more = trio.Event()
 
     def has_more(self) -> None:
-        """Take note that a session has ended that may have left something."""
+        """Signal that a session with a temporary schema has ended."""
         self._has_more.set()
 
     async def wait(self) -> None:
-        """Return when one has."""
+        """Wait for `has_more`."""
         await self._has_more.wait()
 
     async def drop(self) -> None:
-        """Drop what is there to be dropped.
+        """Drop all orphaned schemas. If cancelled, it may have dropped some.
 
-        Raises `PhantomError` if some of it cannot go just now: the others have gone all the same.
-        Cancelled, it may have dropped some.
+        If one cannot be dropped, this drops the others and then raises `PhantomError`.
         """
         self._has_more = trio.Event()
         node = self._node

@@ -1,7 +1,7 @@
-"""What nodes tell each other of their disks, and leaders of the groups that they lead.
+"""Periodic reports between nodes: each node's disk, and each leader's groups.
 
-Only a leader knows its replicas, and only a node its disk. Both are told again and again: a report
-that is lost is no harm, and one of an older term is none.
+Only a leader knows its replicas' progress, and only a node knows its disk. Reports repeat, so a
+lost one is harmless. One from an older term is ignored.
 """
 
 from collections.abc import Callable
@@ -13,12 +13,12 @@ from phantomdb.core import GroupStatus, Node
 from phantomdb.wire import messages
 from phantomdb.wire.messages import GroupReport, LedGroup, Message
 
-#: Between two reports to the others, in seconds.
+#: The interval between reports.
 REPORT_S = 0.5
 
 
 class Reports:
-    """Tells the other nodes, and keeps what they have told of groups."""
+    """Sends this node's reports, and stores the group reports of others."""
 
     def __init__(self, node: Node, disks: Disks) -> None:
         self._node = node
@@ -27,7 +27,7 @@ class Reports:
         self._told: dict[int, LedGroup] = {}
 
     async def run(self, connected: Callable[[], frozenset[int]]) -> None:
-        """Tell all peers that are `connected`, for ever."""
+        """Report to all `connected` peers until cancelled."""
         while True:
             await trio.sleep(REPORT_S)
             told = [messages.encode(message) for message in self._own()]
@@ -45,14 +45,14 @@ class Reports:
         return [report, GroupReport.of(led)] if led else [report]
 
     def heard(self, report: GroupReport) -> None:
-        """Take a leader's report; raises `ValueError` or `TypeError` for one that is none."""
+        """Store a leader's report. Raises `ValueError` or `TypeError` if it is invalid."""
         own = {group.id for group in self._node.status()}
         self._told |= {led.group: led for led in report.led() if led.group in own}
 
     def replicas(self, group: GroupStatus) -> tuple[int, dict[int, int]]:
-        """Return a group's commit index and what each node has applied.
+        """Return a group's commit index and each node's applied index.
 
-        They are the leader's, or what it has told, or what this node knows of its own replica.
+        On a follower they come from the leader's report, or else cover only the local replica.
         """
         if group.members:
             return group.commit, {member.node: member.applied for member in group.members}

@@ -1,1 +1,1 @@
-"""What is wanted of groups: when to campaign. What is allowed is the core's to say."""
+"""Raft policy: when to campaign. The core enforces safety."""

@@ -1,8 +1,8 @@
-"""When this node campaigns for groups that have lost their leader.
+"""Schedules this node's campaigns in groups that have lost their leader.
 
-The core reports groups whose election timer has run out; `plan` decides, purely, how long to wait
-for each, so that one of several nodes goes first; `ElectionController` waits and asks. The core
-checks everything again: a campaign too many costs a moment, never safety.
+The core reports expired election timers. The pure function `plan` staggers the campaigns so that
+one node goes first, and `ElectionController` carries the plan out. The core checks every campaign
+again, so a needless one costs time but never safety.
 """
 
 from collections.abc import Callable, Sequence
@@ -13,22 +13,21 @@ import trio
 from phantomdb.base.settings import Network
 from phantomdb.base.world import World
 
-#: Between the first node's campaign and the second's, in heartbeats: an election that goes well is
-#: over by then.
+#: The delay between two nodes' campaigns, in heartbeats: enough for one successful election.
 RANK_STEP_BEATS = 1.0
-#: Added at random, so that equals do not meet again, in heartbeats.
+#: A random delay that breaks repeated ties, in heartbeats.
 JITTER_BEATS = 1 / 3
-#: Groups that campaign at once; the rest follow at this distance, in seconds.
+#: How many groups campaign at once, and the delay between such waves.
 WAVE_GROUPS = 200
 WAVE_STEP_S = 0.1
-#: How much later an unfit node campaigns, in supports: longer than an election timeout and all
-#: ranks, so that it leads only where nobody else can: its disk is full or stalled, or it stops.
+#: The extra delay of a node that is stopping or has a full or stalled disk, in lease promises. It
+#: exceeds an election timeout plus all ranks, so such a node leads only if no other can.
 UNFIT_DELAY_SUPPORTS = 3.0
 
 
 @dataclass(frozen=True, slots=True)
 class Wave:
-    """Groups to campaign for, and after how many seconds."""
+    """Groups to campaign in after a delay."""
 
     delay_s: float
     groups: tuple[int, ...]
@@ -43,10 +42,10 @@ def plan(
     is_fit: bool = True,
     network: Network = Network.LAN,
 ) -> list[Wave]:
-    """Return the waves for groups that are due; the system group goes first.
+    """Return the campaign waves for the groups that are due, the system group first.
 
-    Nodes take turns at being first, by group number, so that leaders spread; one that is not fit is
-    last. `jitter` draws from [0, 1).
+    The first campaigner rotates by group number, which spreads the leaders. An unfit node goes
+    last. `jitter` returns a number in [0, 1).
     """
     first_s = 0.0 if is_fit else UNFIT_DELAY_SUPPORTS * network.support_s
     beat_s = network.heartbeat_s
@@ -65,7 +64,7 @@ def plan(
 
 
 class ElectionController:
-    """Carries plans out."""
+    """Starts campaigns according to `plan`."""
 
     def __init__(
         self,
@@ -77,7 +76,7 @@ class ElectionController:
         *,
         network: Network = Network.LAN,
     ) -> None:
-        #: Whose durations hold: the slowest that a member was started with.
+        #: The timing profile in effect: the slowest of any member.
         self.network = network
         self._world = world
         self._node = node
@@ -87,14 +86,14 @@ class ElectionController:
         self._send, self._receive = trio.open_memory_channel[tuple[int, ...]](1024)
 
     def due(self, groups: Sequence[int]) -> None:
-        """Take the core's report; more than can be held are reported again later."""
+        """Queue groups whose timer expired. If the queue is full, the core reports them again."""
         try:
             self._send.send_nowait(tuple(groups))
         except trio.WouldBlock:
             return
 
     async def run(self) -> None:
-        """Campaign for what is reported, for ever."""
+        """Campaign in queued groups until cancelled."""
         async with trio.open_nursery() as nursery:
             async for groups in self._receive:
                 draw, is_fit = self._world.random.random, self._is_fit()

@@ -1,4 +1,4 @@
-"""Exit codes of a node (operations): what each class of error ends it with."""
+"""The exit code of `phantomdb start` for each class of error."""
 
 from phantomdb.base.errors import (
     Corrupted,
@@ -11,7 +11,7 @@ from phantomdb.base.errors import (
 )
 from phantomdb.node.listeners.listening import PortInUse
 
-#: The first class that an error is of has its code; 0 is "stopped", 3 what is of none.
+#: The first matching class decides. A clean stop is 0, and any other error 3.
 EXIT_CODES: tuple[tuple[type[PhantomError], int], ...] = (
     (UsageError, 2),
     (PortInUse, 8),

@@ -1,4 +1,4 @@
-"""What the admin API tells of this node and its cluster."""
+"""Builds the health information that the admin API reports about this node and its cluster."""
 
 import json
 from collections.abc import Callable, Mapping
@@ -25,12 +25,12 @@ from phantomdb.serve.health import (
 )
 from phantomdb.serve.metrics import exposition
 
-#: The version of Patroni whose answers these are.
+#: The version of Patroni whose API is emulated.
 PATRONI_VERSION = "4.0.0"
 
 
 class Starting:
-    """Health of a node whose core is not open: it looks for its cluster, or reads its log."""
+    """The health of a node whose core is not open yet, during formation or recovery."""
 
     def __init__(
         self,
@@ -41,7 +41,7 @@ class Starting:
         *,
         missing: Callable[[], dict[str, str]],
     ) -> None:
-        """Ask `missing` for the addresses that the formation waits for, and why."""
+        """`missing` returns the addresses that the formation is waiting for, with reasons."""
         self._name = name
         self._pg = pg
         self._admin = admin
@@ -49,13 +49,13 @@ class Starting:
         self._missing = missing
 
     def profile(self, phase: str) -> Profile:
-        """Say for whom the formation waits, if it waits for somebody."""
+        """Return the health check data, naming any nodes that the formation is waiting for."""
         whom = ", ".join(f"{address} ({why})" for address, why in self._missing().items())
         why = json.dumps(f"waiting for {whom}") if whom else ""
         return Profile(phase, why, _described(self._name, "", {}))
 
     def metrics(self) -> tuple[bytes, str]:
-        """Tell nothing: there is no core to ask."""
+        """Return no metrics, since the core is not open."""
         return b"", "text/plain; charset=utf-8"
 
     def cluster(self) -> ClusterHealth:
@@ -76,7 +76,7 @@ class Starting:
 
 
 class NodeHealth:
-    """Health of one node; every answer is made of what the core knows now."""
+    """The health of a running node, computed from the core's current state."""
 
     def __init__(
         self,
@@ -100,7 +100,7 @@ class NodeHealth:
         self._started: datetime | None = None
 
     def profile(self, phase: str) -> Profile:
-        """Say what the reactor tells of this node beside what the core knows."""
+        """Return the data that the reactor needs from Python to answer health checks."""
         own, known = self._roster.own, self._configured.known
         assert own.report is not None, "a node has its own"
         others = [self._other(it) for it in self._roster.members() if it.node != own.node]
@@ -135,12 +135,12 @@ class NodeHealth:
         )
 
     def metrics(self) -> tuple[bytes, str]:
-        """Text for Prometheus."""
+        """Return the Prometheus text and its content type."""
         node = self._node
         return exposition(node.stats(), node.distributions(), node.status(), self.cluster())
 
     def cluster(self) -> ClusterHealth:
-        """Members with Patroni's names for things, and groups with their replicas."""
+        """Return the members, in Patroni's terms, and the groups with their replicas."""
         members, system = self._membership.members, self._node.group(SYSTEM_GROUP)
         return ClusterHealth(
             tuple(self._member(members[it.node], it, system) for it in self._roster.members()),
@@ -193,7 +193,7 @@ class NodeHealth:
 
 
 def _described(name: str, scope: str, more: Mapping[str, object]) -> str:
-    """Return members of a node's JSON, each behind a comma."""
+    """Return fields to splice into the node's JSON object, each preceded by a comma."""
     patroni = {"version": PATRONI_VERSION, "scope": scope, "name": name}
     return ", " + json.dumps({"server_version": SERVER_VERSION, **more, "patroni": patroni})[1:-1]
 

@@ -14,56 +14,56 @@ from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 
 logger = logging.getLogger(__name__)
 
-#: Between two looks at what other nodes say of themselves, in seconds.
+#: The interval between reads of the members' rows, and between checks for orphaned schemas.
 HOUSEKEEPING_S = 5.0
-#: The same while some node has not said where its listeners are, in seconds.
+#: The shorter interval while some member's addresses are unknown.
 ACQUAINT_S = 0.5
-#: Before it is tried again to write this node's own row, in seconds.
+#: The delay before retrying a task that must succeed once.
 ANNOUNCE_AGAIN_S = 1.0
-#: Between two looks at what operators have set and at what is to be written down, in seconds.
+#: The interval of frequent tasks, such as refreshing the configuration.
 KEEP_S = 0.5
 
 
 class Housekeeper:
-    """Keeps one node's house."""
+    """Runs and retries a node's background tasks."""
 
     def __init__(self, membership: Membership, orphaned_schemas: OrphanedSchemas) -> None:
         self._membership = membership
         self._orphaned_schemas = orphaned_schemas
-        #: What failed last, by what was tried.
+        #: The last failure of each task.
         self._trouble: dict[str, str] = {}
 
     async def announce(self) -> None:
-        """Write this node's own row: where its listeners are."""
+        """Publish this node's addresses, retrying until that succeeds."""
         await self.see_to("tell where this node's listeners are", self._membership.announce)
 
     async def run(self) -> None:
-        """Learn of others, for ever."""
+        """Refresh the other members' addresses until cancelled."""
         while True:
             await self._tried("learn where other nodes' listeners are", self._membership.learn)
             is_complete = self._membership.is_complete
             await trio.sleep(HOUSEKEEPING_S if is_complete else ACQUAINT_S)
 
     async def clear(self) -> None:
-        """Drop the temporary tables of sessions that have ended, for ever."""
+        """Drop orphaned temporary schemas until cancelled."""
         while True:
             await self._tried("drop what sessions have left", self._orphaned_schemas.drop)
             with trio.move_on_after(HOUSEKEEPING_S):
                 await self._orphaned_schemas.wait()
 
     async def keep(self, what: str, act: Callable[[], Awaitable[None]]) -> None:
-        """Do something that mostly finds nothing to do, again and again."""
+        """Run a cheap task repeatedly until cancelled. `what` names it in the log."""
         while True:
             await self._tried(what, act)
             await trio.sleep(KEEP_S)
 
     async def see_to(self, what: str, act: Callable[[], Awaitable[None]]) -> None:
-        """Do something until it has gone well."""
+        """Retry a task until it succeeds. `what` names it in the log."""
         while not await self._tried(what, act):
             await trio.sleep(ANNOUNCE_AGAIN_S)
 
     async def _tried(self, what: str, act: Callable[[], Awaitable[None]]) -> bool:
-        """Do something that may fail for now; whether it went well."""
+        """Run a task once, and return whether it succeeded."""
         try:
             await act()
         except PhantomError as error:

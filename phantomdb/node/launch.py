@@ -55,18 +55,18 @@ class Launcher:
         self._health: Starting | NodeHealth
         self._certificates: Certificates
         self._reactor: Reactor
-        #: When it is to restart, if it is.
+        #: The time of a scheduled restart, if any.
         self.restarts_at: datetime | None = None
-        #: Whether the process is to be started anew once `run` has returned.
+        #: Whether to execute the process again once `run` has returned.
         self.restarts = False
 
     def stop(self, *, grace_s: float | None = None, restarts: bool = False) -> None:
-        """Begin to stop; who wants it stopped for good is not overruled by a restart."""
+        """Begin a graceful shutdown. A restart never overrides a request to stop for good."""
         self.restarts = restarts and (self.restarts or not self._stopping.begun.is_set())
         self._stopping.begin(grace_s)
 
     def reload(self) -> None:
-        """Read again what can change while the node runs."""
+        """Reload the certificates, which are all that can change while the node runs."""
         logger.info("told to read again: certificates, and nothing else can change")
         self._certificates.renew(self._reactor)
 
@@ -146,7 +146,7 @@ class Launcher:
         self._say(parts.membership.own, say_ready)
 
     def _own(self, listeners: Listeners) -> Self:
-        """Return what others are told of this node."""
+        """Return this node's name and advertised addresses."""
         settings, network = self._settings, self._world.network
 
         def told(bound: Address, advertise: Address | None) -> Address:
@@ -180,7 +180,7 @@ class Launcher:
             await trio.sleep(REPORT_S)
 
     def _tell(self) -> None:
-        """Tell the reactor and the other nodes what this one is now."""
+        """Publish this node's current state to the reactor and to the other nodes."""
         phase = "serving" if self._is_serving else "starting"
         phase = "stopping" if self._stopping.begun.is_set() else phase
         if parts := self._parts:
@@ -202,7 +202,7 @@ class Launcher:
             logger.warning("nobody could be told on stdout: %s", error.strerror)
 
     async def _on_requests(self, asked: Callable[[], Awaitable[Request]]) -> None:
-        """Do what an operator asks by a signal, for ever."""
+        """Handle SIGHUP and SIGUSR1 until cancelled."""
         while True:
             if await asked() is Request.RELOAD:
                 self.reload()

@@ -20,49 +20,49 @@ from phantomdb.core import Node, Reactor
 
 logger = logging.getLogger(__name__)
 
-#: How long leaderships are offered to others before the node stops with them, in seconds: an
-#: election timeout, in which a target catches up or is no target.
+#: How long the node tries to transfer its leaderships: one election timeout, which is enough for a
+#: healthy target to catch up.
 HAND_OVER_S = 1.0
-#: Between two looks at what is led or runs here, in seconds.
+#: The polling interval for remaining leaderships and requests.
 LOOK_AGAIN_S = 0.01
-#: How long peers may take to hang up, in seconds.
+#: How long peers may take to close their links.
 FINISH_S = 0.5
-#: What the last sync has at least, in seconds, when serving has used up the grace.
+#: The minimum time allowed for the final sync, even if the grace period is used up.
 CLOSE_S = 1.0
-#: A balancer that has not asked for so long is none, in seconds.
+#: A load balancer counts as present if it has checked this recently.
 WATCHED_S = 10.0
 
 
 class Stopping:
-    """Whether a node stops, how long it may take, and how it goes."""
+    """The state and steps of a graceful shutdown."""
 
     def __init__(self, limits: Limits) -> None:
         self._grace_s = limits.grace_s
         self._notice_s = limits.notice_s
-        #: How often balancers were told to send clients, and when that was seen to grow.
+        #: The count of successful health checks, and when it last grew.
         self._invitations, self._invited_at = 0, -math.inf
-        #: Gives the member that groups should go to; 0 is any.
+        #: Returns the member that should get this node's groups, or 0 for any.
         self.transfer_target: Callable[[], int] = lambda: 0
-        #: Set once the node stops: nobody new is served.
+        #: Set once the shutdown has begun.
         self.begun = trio.Event()
-        #: Set once the listeners of clients are closed and none is left.
+        #: Set once the client listeners are closed and the last session has ended.
         self.clients_gone = trio.Event()
-        #: When a node that stops should be gone; never while it does not.
+        #: The deadline of the shutdown; infinite until it begins.
         self._end_of_grace = math.inf
 
     def begin(self, grace_s: float | None) -> None:
-        """Stop, with another grace if one is given; one of 0 has no notice either."""
+        """Begin the shutdown, optionally with another grace period. 0 also skips the notice."""
         if grace_s is not None and not self.begun.is_set():
             self._grace_s, self._notice_s = grace_s, min(grace_s, self._notice_s)
         self.begun.set()
 
     def watch(self, node: Node) -> None:
-        """Look whether balancers ask."""
+        """Note whether a load balancer has checked this node since the last call."""
         if (invitations := node.stats()["invitations"]) != self._invitations:
             self._invitations, self._invited_at = invitations, trio.current_time()
 
     def patience_s(self) -> float:
-        """Return how long the last sync may take: what is left of the grace, or a little."""
+        """Return the time allowed for the final sync: the rest of the grace, or `CLOSE_S`."""
         left_s = self._end_of_grace - trio.current_time()
         return max(CLOSE_S, min(self._grace_s, left_s))
 
@@ -74,7 +74,7 @@ class Stopping:
         *,
         skip: Callable[[], Awaitable[None]],
     ) -> None:
-        """Stop what there is in order, for as long as the grace lasts and `skip` has not come."""
+        """Shut down in order, until the grace period ends or `skip` returns."""
         now = trio.current_time()
         notice_s = self._notice_s if now < self._invited_at + WATCHED_S else 0.0
         self._end_of_grace = now + notice_s + max(self._grace_s, HAND_OVER_S)
@@ -98,11 +98,11 @@ async def _cancel_on(skip: Callable[[], Awaitable[None]], scope: trio.CancelScop
 async def _stop_in_order(
     node: Node, links: Links, clients_gone: trio.Event, target: Callable[[], int]
 ) -> None:
-    """Hand over, let everything be answered, hang up; cancelled, it stops where it stands."""
+    """Transfer leaderships, finish requests and close links. Safe to cancel at any point."""
     with trio.move_on_after(HAND_OVER_S):
         await _hand_over(node, target)
     async with trio.open_nursery() as nursery:
-        # What comes back to this node meanwhile, nobody else can lead now.
+        # A leadership may return to this node if no other can hold it.
         nursery.start_soon(_keep_handing_over, node, target)
         await clients_gone.wait()
         while await _serves(node):
@@ -113,19 +113,19 @@ async def _stop_in_order(
 
 
 async def _serves(node: Node) -> bool:
-    """Whether statements run here, of whatever gateway."""
+    """Whether any gateway's statements are still running on this node."""
     await node.look()
     return node.stats()["requests"] > 0
 
 
 async def _leave_all(node: Node, target: int) -> bool:
-    """Leave every group that is led here; whether some could be led by another node."""
+    """Start transferring every group that this node leads. Return whether any had a target."""
     await node.look()
     return any([await node.leave(it, target) or await node.leave(it) for it in node.led()])
 
 
 async def _hand_over(node: Node, target: Callable[[], int]) -> None:
-    """Return once no group is led here that another node could lead."""
+    """Return once this node leads no group that another node could lead."""
     while await _leave_all(node, target()):
         await trio.sleep(LOOK_AGAIN_S)
     logger.info("leads no group that another node could lead")

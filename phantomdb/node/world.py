@@ -23,8 +23,8 @@ from phantomdb.base.world import Address, Listener, Request
 _BACKLOG = 1024
 #: stdin, stdout and stderr are 0, 1 and 2.
 _STANDARD_LAST = 2
-#: What a terminal, a logrotate or a timer sends, and what would end a process that has not said
-#: otherwise. INT and TERM end a node in order, QUIT and ABRT at once.
+#: Signals that a terminal, logrotate or a timer may send, and that would kill the process by
+#: default. INT and TERM stop a node gracefully, and QUIT and ABRT at once.
 _STRAY_SIGNALS = (
     signal.SIGHUP,
     signal.SIGUSR1,
@@ -37,18 +37,18 @@ _STRAY_SIGNALS = (
     signal.SIGPWR,
     signal.SIGSTKFLT,
 )
-#: What a machine has that does not tell.
+#: The memory size assumed if the system reports none.
 _MEMORY_UNKNOWN = 1 << 30
-#: Where the system tells of its memory, of this process's cgroups, and of their bounds.
+#: Where Linux reports the memory size, this process's cgroups, and their limits.
 _MEMINFO = Path("/proc/meminfo")
 _OWN_CGROUPS = Path("/proc/self/cgroup")
 _CGROUPS = Path("/sys/fs/cgroup")
-#: Descriptors where the system sets no bound.
+#: The file descriptor limit assumed if the system sets none.
 _DESCRIPTORS_MAX = 1 << 20
 
 
 class RealClock:
-    """The machine's clocks: the one place where wall time is read, beside the log's lines."""
+    """The machine's clocks. Apart from the log, only this class reads the wall clock."""
 
     def wall_ns(self) -> int:
         """Return nanoseconds since the Unix epoch; may jump."""
@@ -59,7 +59,7 @@ class RealClock:
         return time.monotonic_ns()
 
     def sleep(self, seconds: float) -> None:
-        """Let time pass, in a program that is no node."""
+        """Block for `seconds`. Only for programs outside a node."""
         time.sleep(seconds)
 
 
@@ -72,43 +72,43 @@ class RealListener:
         self._socket = listening
         self._address = address
         self._path = path
-        #: Which file it has made, for another may have its name by the end.
+        #: Identifies the socket file, since another process may replace it before `close`.
         self._file = _identity(path) if path is not None else None
 
     @property
     def address(self) -> Address:
-        """Where it listens; of one at a path the path, and a port that says nothing."""
+        """The bound address. For a Unix socket, the path and a meaningless port."""
         return self._address
 
     @property
     def name(self) -> str:
-        """Where it listens, for people."""
+        """The address or path, for messages."""
         return str(self._path or self._address)
 
     def detach(self) -> int:
-        """Give its descriptor away."""
+        """Return the file descriptor, and give up ownership of it."""
         return self._socket.detach()
 
     def close(self) -> None:
-        """Close it, unless it was given away; what it has made in the file system goes."""
+        """Close the socket unless it was detached, and remove its socket file."""
         self._socket.close()
         if self._path is not None and _identity(self._path) == self._file:
             self._path.unlink(missing_ok=True)
 
 
 class RealNetwork:
-    """TCP, and sockets of the file system."""
+    """TCP and Unix sockets."""
 
     def bind(self, address: Address) -> Listener:
-        """Listen for another; raises `OSError` if the address is in use or not ours."""
+        """Listen on an address. Raises `OSError` if it is in use or not local."""
         listening = _listening(address)
         host, port = listening.getsockname()[:2]
         return RealListener(listening, Address(host, port))
 
     def bind_path(self, path: Path) -> Listener:
-        """Listen at a path, in a folder that is made if there is none: both are this user's alone.
+        """Listen on a private Unix socket, creating its directory if needed.
 
-        Raises `OSError`, with EADDRINUSE if a living process has it.
+        Raises `OSError`, with EADDRINUSE if a running process listens there.
         """
         if _is_answered(path):
             raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE), str(path))
@@ -143,12 +143,12 @@ class RealNetwork:
         return [Address(str(place[0]), int(place[1])) for *_, place in found]
 
 
-#: Where a socket can be bound: its family, and an address as that has it.
+#: An address family, and a socket address in that family's format.
 _Place = tuple[socket.AddressFamily, tuple[str | int | bytes, ...]]
 
 
 def _look_up(address: Address) -> list[_Place]:
-    """Return the families and places of an address here; none for a name that nobody knows."""
+    """Resolve an address for binding. An unknown name gives an empty list."""
     try:
         found = socket.getaddrinfo(
             address.host, address.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
@@ -176,7 +176,7 @@ def _listening(address: Address) -> socket.socket:
     try:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if family == socket.AF_INET6:
-            # `[::]` is all addresses of both versions, whatever the machine thinks of it.
+            # Make `[::]` cover IPv4 too, whatever the system's default is.
             listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         listening.bind(place)
         listening.listen(_BACKLOG)
@@ -187,7 +187,7 @@ def _listening(address: Address) -> socket.socket:
 
 
 def _identity(path: Path) -> tuple[int, int, int] | None:
-    """Return what tells a file from all others, as numbers are used again; `None` if none is."""
+    """Return a file's identity, or `None` if absent. The time guards against inode reuse."""
     try:
         found = path.lstat()
     except FileNotFoundError:
@@ -196,13 +196,13 @@ def _identity(path: Path) -> tuple[int, int, int] | None:
 
 
 def _is_answered(path: Path) -> bool:
-    """Whether a process serves a socket of the file system: a dead one's is left behind."""
+    """Whether a process listens on a Unix socket, which may be a dead process's file."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as asking:
         asking.settimeout(0)
         try:
             asking.connect(str(path))
         except BlockingIOError:
-            return True  # So many wait there that there is no room for another.
+            return True  # The listener's backlog is full.
         except (FileNotFoundError, ConnectionRefusedError):
             return False
         return True
@@ -212,14 +212,14 @@ class RealWorld:
     """The world that a node has in production."""
 
     def __init__(self) -> None:
-        #: For programs that are no node: a node's time is trio's.
+        #: For programs outside a node. A node uses trio's clock.
         self.clock = RealClock()
         self.random = random.SystemRandom()
         self.network = RealNetwork()
 
     @classmethod
     def make(cls) -> Self:
-        """Return it; refuses `python -O`, which would leave our asserts out."""
+        """Return the real world. Refuses `python -O`, which would disable the asserts."""
         if not __debug__:
             raise SystemExit("phantomdb: run without -O: its asserts are part of its safety")
         return cls()
@@ -230,7 +230,7 @@ class RealWorld:
 
     @contextlib.contextmanager
     def on_terminate(self) -> Iterator[Callable[[], Awaitable[None]]]:
-        """Give a function that waits for the next SIGTERM or SIGINT."""
+        """Provide a function that waits for the next SIGTERM or SIGINT."""
         with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
 
             async def wait() -> None:
@@ -241,7 +241,7 @@ class RealWorld:
 
     @contextlib.contextmanager
     def on_request(self) -> Iterator[Callable[[], Awaitable[Request]]]:
-        """Give a function that waits for the next SIGHUP or SIGUSR1."""
+        """Provide a function that waits for the next SIGHUP or SIGUSR1."""
         with trio.open_signal_receiver(signal.SIGHUP, signal.SIGUSR1) as signals:
 
             async def wait() -> Request:
@@ -253,19 +253,19 @@ class RealWorld:
 
     @staticmethod
     def ignore_stray_signals() -> None:
-        """Let no signal end this process that nobody means as its end.
+        """Ignore signals that are not meant to end the process.
 
-        Those that a node heeds are received once it runs; before and after they are ignored too.
+        SIGHUP and SIGUSR1 are handled while the node runs, and ignored before and after.
         """
         for number in _STRAY_SIGNALS:
             signal.signal(number, signal.SIG_IGN)
 
     @staticmethod
     def hold_standard_files() -> None:
-        """Open `/dev/null` where a standard file was closed at the start.
+        """Open `/dev/null` in place of any closed standard stream.
 
-        Else a socket or a file of the engine would get its number, and whatever writes a last word
-        to stderr would write it there.
+        Otherwise a socket or data file would get that descriptor, and output to stderr would
+        corrupt it.
         """
         while (descriptor := os.open(os.devnull, os.O_RDWR)) <= _STANDARD_LAST:
             os.set_inheritable(descriptor, True)  # noqa: FBT003 - its only form
@@ -273,7 +273,7 @@ class RealWorld:
 
     @staticmethod
     def say(line: str, descriptor: int = 1) -> None:
-        """Write the ready line at once, past buffers, and tell systemd if that waits for it.
+        """Write the ready line unbuffered, and notify systemd if it is waiting.
 
         Raises `OSError`.
         """
@@ -286,12 +286,12 @@ class RealWorld:
 
     @staticmethod
     def start_anew() -> NoReturn:
-        """Become the program that this process was started as, of whatever is installed now."""
+        """Execute the original command line again, with whichever release is now installed."""
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606 - our own
 
     @staticmethod
     def descriptors() -> int:
-        """How many descriptors this process may have: as many as it can be given, from now on."""
+        """Raise the file descriptor limit to its maximum, and return it."""
         _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
         return most if most != resource.RLIM_INFINITY else _DESCRIPTORS_MAX
@@ -303,7 +303,7 @@ class RealWorld:
 
     @staticmethod
     def memory_bytes() -> int:
-        """How much memory this process may have: the machine's, or less where a cgroup says so."""
+        """Return the machine's memory size, or the cgroup's limit if that is lower."""
         own = _read(_OWN_CGROUPS)
         bounds = [_read(_CGROUPS / file) for file in memory_bound_files(own)]
         return memory_of(_read(_MEMINFO), bounds)
@@ -357,10 +357,10 @@ def memory_bound_files(own_cgroups: str) -> list[str]:
 
 
 def memory_of(meminfo: str, bounds: Sequence[str]) -> int:
-    """Return the least of the machine's memory and the bounds, in bytes.
+    """Return the lowest of the machine's memory and the cgroup limits, in bytes.
 
-    `meminfo` is `/proc/meminfo`; each bound is what a cgroup's file has: a number, or `max`. What
-    is not there bounds nothing; of a machine that does not tell 1 GiB is believed.
+    `meminfo` is the text of `/proc/meminfo`. Each of `bounds` is a number or `max`; anything else
+    sets no limit. If `meminfo` has no total, 1 GiB is assumed.
     """
     found = re.search(r"^MemTotal:\s*(\d+) kB$", meminfo, re.MULTILINE)
     machine = int(found[1]) << 10 if found else _MEMORY_UNKNOWN

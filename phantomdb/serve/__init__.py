@@ -1,1 +1,1 @@
-"""What the admin API leaves to Python: all but health checks. Sockets are the reactor's."""
+"""The admin API and metrics. The reactor owns the sockets, and answers health checks itself."""

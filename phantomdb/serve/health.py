@@ -1,4 +1,4 @@
-"""What a node tells of itself and of its cluster, whoever asks by whatever listener."""
+"""The data that a node reports about itself and its cluster."""
 
 from dataclasses import dataclass, field
 from typing import Protocol
@@ -17,7 +17,7 @@ class DiskSizes:
 
 @dataclass(frozen=True, slots=True)
 class SqlMemory:
-    """What statements hold and may hold of a node's memory, in bytes."""
+    """The memory that a node's statements hold, and its limit, in bytes."""
 
     held: int
     limit: int
@@ -25,26 +25,26 @@ class SqlMemory:
 
 @dataclass(frozen=True, slots=True)
 class MemberHealth:
-    """A node of the cluster; names and their order are those of `/cluster`."""
+    """A member of the cluster. The fields and their order are those of `/cluster`."""
 
     name: str
     role: str
     state: str
-    #: Where its SQL clients connect; empty and 0 if it has not told.
+    #: The SQL address; empty and 0 if not reported.
     host: str
     port: int
     api_url: str
     #: The term of the system group.
     timeline: int
-    #: Bytes of entries that it misses; `None` if nobody has told.
+    #: The lag in bytes of entries; `None` if unknown.
     lag: int | None
     disk: DiskSizes | None
     sql_memory: SqlMemory | None
-    #: How old what it has may be.
+    #: An upper bound on the member's staleness.
     lag_ms: int | None = None
     #: Bytes of entries that it has applied.
     position: int | None = None
-    #: That of its readers' listener; 0 without one.
+    #: The port of `--listen-pg-read`, or 0.
     read_port: int = 0
     version: str = ""
     tags: dict[str, str | bool] = field(default_factory=dict)
@@ -71,9 +71,9 @@ class GroupHealth:
 
 @dataclass(frozen=True, slots=True)
 class ClusterHealth:
-    """Members, groups, the cluster's id in hexadecimal, and the name of the node that says so.
+    """Members and groups, the cluster's ID in hexadecimal, and the responding node's name.
 
-    `network` is the slowest that a member was started with, as far as that node knows.
+    `network` is the timing profile in effect on that node.
     """
 
     members: tuple[MemberHealth, ...]
@@ -86,12 +86,12 @@ class ClusterHealth:
 
 
 class Health(Protocol):
-    """What listeners ask."""
+    """The source of `/cluster` and `/metrics`."""
 
     def cluster(self) -> ClusterHealth:
-        """Members and groups."""
+        """Return the members and groups."""
         ...
 
     def metrics(self) -> tuple[bytes, str]:
-        """Text for Prometheus and its content type."""
+        """Return the Prometheus text and its content type."""
         ...

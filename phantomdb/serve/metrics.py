@@ -1,4 +1,4 @@
-"""Counters and sizes of the core as Prometheus text: the one file that sees prometheus-client."""
+"""Exports the core's counters as Prometheus text. Only this module imports prometheus-client."""
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
@@ -163,7 +163,7 @@ def _of_groups(groups: Sequence[GroupStatus]) -> Iterator[Metric]:
 
 
 def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
-    """Give this node's place in its cluster, also by the names that dashboards of Patroni have."""
+    """Yield this node's role and lag, also under the names that Patroni's dashboards use."""
     own = next(member for member in cluster.members if member.name == cluster.answered_by)
     leads, position = own.role == "leader", own.position or 0
     has_leader = any(member.role == "leader" for member in cluster.members)

@@ -1,1 +1,1 @@
-"""Messages between nodes and HTTP, as pure objects: bytes in, values out. No sockets here."""
+"""Encoding and decoding of control messages between nodes, without I/O."""

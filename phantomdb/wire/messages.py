@@ -1,7 +1,7 @@
-"""Control messages between nodes: CBOR arrays, led by a tag; the order of fields is the protocol.
+"""Control messages between nodes: CBOR arrays of a tag followed by the fields in order.
 
-Tags are never reused. A newer node may append fields to a message, which an older one leaves out;
-an appended field has a default, so that the older form still reads.
+Tags are never reused. A newer node may append fields, which an older one ignores. An appended field
+has a default, so that the older form still decodes.
 """
 
 from collections.abc import Callable, Sequence
@@ -12,32 +12,30 @@ import cbor2
 
 from phantomdb.base.world import Address
 
-#: The newest version of the protocol between nodes that this release speaks, and the oldest: below
-#: 3 nodes knew no promises, and would vote over them; below 4 rows of results travelled one by one;
-#: below 5 leaders knew only transactions of one statement; below 6 they said nothing of sequences.
+#: The newest and oldest peer protocol that this release speaks. Version 3 added lease promises, 4
+#: batched result rows, 5 multi-statement transactions, and 6 sequences.
 PROTOCOL_MAX = 6
 PROTOCOL_MIN = 6
-#: A control message beyond this is not one of ours, in bytes.
+#: The largest valid control message.
 MESSAGE_BYTES_MAX = 1 << 20
 
 
 #: A member's name and its three addresses.
 _MEMBER_TEXTS = 4
-#: A formation is kept with names and addresses of at most so many bytes.
+#: The longest name or address that a formation record can store.
 _TEXT_BYTES_MAX = (1 << 16) - 1
 #: The core takes 64 bits at most.
 _NUMBER_MAX = (1 << 64) - 1
-#: Process ids and secrets of sessions have 32, as PostgreSQL's protocol does.
-#: So have ids of nodes and the count of their starts.
+#: Node IDs and incarnations have 32 bits, like sessions' process IDs and secrets.
 _KEY_MAX = (1 << 32) - 1
 
 
 class MalformedMessage(Exception):
-    """Bytes that are no message: the link that they came by is closed."""
+    """A peer sent an invalid message. Its connection is closed."""
 
 
 class Message:
-    """What all messages have: a tag."""
+    """The base class of control messages."""
 
     tag: ClassVar[int]
 
@@ -61,7 +59,7 @@ def message(tag: int) -> Callable[[type[_M]], type[_M]]:
 
 
 def encode(value: Message) -> bytes:
-    """Write one message; appended fields at their default are left out: it is as older ones are."""
+    """Encode a message, omitting trailing default fields so that it matches the older form."""
     known = fields(cast("Any", value))
     values = [getattr(value, field.name) for field in known]
     while values and values[-1] == known[len(values) - 1].default:
@@ -70,7 +68,7 @@ def encode(value: Message) -> bytes:
 
 
 def decode(frame: bytes) -> Message:
-    """Read one message; whatever a peer can get wrong raises `MalformedMessage`."""
+    """Decode a message. Raises `MalformedMessage` for any invalid input."""
     try:
         tag, *values = cbor2.loads(frame)
         cls = _BY_TAG[tag]
@@ -101,7 +99,7 @@ def _check_texts(texts: Sequence[object]) -> None:
 
 @message(tag=1)
 class Probe(Message):
-    """Ask an address of the `--join` list who it is; answered by `Candidate`."""
+    """Asks a node of the `--join` list to identify itself. The response is `Candidate`."""
 
     uuid: bytes
     list_hash: bytes
@@ -111,7 +109,7 @@ class Probe(Message):
 
 @message(tag=2)
 class Candidate(Message):
-    """Who a node is: its own random name, and its cluster if it has one (else empty)."""
+    """A node's identity: its random UUID, its addresses, and its cluster (empty if none)."""
 
     uuid: bytes
     cluster: bytes
@@ -124,13 +122,13 @@ class Candidate(Message):
     admin_address: str
 
     def __post_init__(self) -> None:
-        """Refuse a member that no formation could hold."""
+        """Reject texts that a formation record could not store."""
         _check_texts([self.name, self.peer_address, self.pg_address, self.admin_address])
 
 
 @dataclass(frozen=True, slots=True)
 class FormedMember:
-    """A node of a formation: its number, its random name, its name for people, its addresses."""
+    """A founding member: its number, UUID, name and addresses."""
 
     node: int
     uuid: bytes
@@ -142,9 +140,9 @@ class FormedMember:
 
 @message(tag=3)
 class Form(Message):
-    """The cluster to be: sent by the lowest address; its hash is the cluster id.
+    """Proposes a new cluster. The lowest address sends it, and its hash is the cluster's ID.
 
-    `members` are [node id, uuid, name, peer, pg, admin address] in node id order.
+    Each of `members` is [node id, uuid, name, peer, pg, admin address], in node id order.
     """
 
     nonce: bytes
@@ -152,7 +150,7 @@ class Form(Message):
     members: list[Any]
 
     def __post_init__(self) -> None:
-        """Refuse members of another shape: they are read before the sender is trusted."""
+        """Validate the members, which are read before the sender is trusted."""
         for number, uuid, *texts in self.members:
             shapes = isinstance(number, int), isinstance(uuid, bytes), len(texts) == _MEMBER_TEXTS
             if not all(shapes) or not all(isinstance(text, str) for text in texts):
@@ -166,7 +164,7 @@ class Form(Message):
 
 @message(tag=4)
 class Formed(Message):
-    """The formation with this hash is durable here; a node accepts one in its life."""
+    """The response to `Form`. Acceptance is durable, and a node accepts only one."""
 
     cluster: bytes
     accepted: bool
@@ -205,10 +203,7 @@ class Hello(Message):
 
 @message(tag=6)
 class Refusal(Message):
-    """Why a link is not wanted: WRONG_CLUSTER, WRONG_VERSION, NOT_MEMBER, TAKEN.
-
-    Protocol 1 also had CLOCK: clocks are compared over links now, and no longer by handshakes.
-    """
+    """Why a link is rejected: WRONG_CLUSTER, WRONG_VERSION, NOT_MEMBER or TAKEN."""
 
     code: str
     detail: str
@@ -216,7 +211,7 @@ class Refusal(Message):
 
 @dataclass(frozen=True, slots=True)
 class LedGroup:
-    """What a leader knows of a group: indexes of its log, what each node has applied among them."""
+    """A leader's view of a group: its term, commit index, and each node's applied index."""
 
     group: int
     term: int
@@ -226,7 +221,7 @@ class LedGroup:
 
 @message(tag=8)
 class GroupReport(Message):
-    """What a leader knows of its groups: [group, term, commit, [[node, applied]..]] each."""
+    """A leader's groups, each as [group, term, commit, [[node, applied]..]]."""
 
     groups: list[Any]
 
@@ -241,7 +236,7 @@ class GroupReport(Message):
         )
 
     def led(self) -> list[LedGroup]:
-        """Return the groups; raises `ValueError` or `TypeError` for what is no report."""
+        """Return the groups. Raises `ValueError` or `TypeError` for an invalid report."""
         led = []
         for group, term, commit, members in self.groups:
             numbers = [group, term, commit, *(number for pair in members for number in pair)]
@@ -255,10 +250,10 @@ class GroupReport(Message):
 
 @message(tag=9)
 class DiskReport(Message):
-    """What a node knows of its disk, in bytes; `is_short` while less than the reserve is free.
+    """A node's disk space and statement memory, in bytes.
 
-    `pending_ms` is how long it has not answered a write or a sync. Beside the disk, what statements
-    hold of the node's memory, in bytes, and may hold.
+    `is_short` is set while free space is below the reserve. `pending_ms` is the age of the oldest
+    unfinished write or sync.
     """
 
     is_short: bool
@@ -276,10 +271,10 @@ AVAILABILITY = 4_096
 
 @message(tag=10)
 class NodeReport(Message):
-    """What a node says of itself: `starting`, `serving` or `stopping`, and how far it has come.
+    """A node's phase (`starting`, `serving` or `stopping`) and replication progress.
 
-    `position` is in bytes of entries that it has applied. Its lag means nothing until it
-    `has_caught_up` once. `read_port` is that of its readers' listener, or 0.
+    `position` is the bytes of entries applied. The lag is meaningful only once `has_caught_up`.
+    `read_port` is the port of `--listen-pg-read`, or 0.
     """
 
     phase: str
@@ -292,7 +287,7 @@ class NodeReport(Message):
     tags: dict[str, str]
 
     def __post_init__(self) -> None:
-        """Refuse what could not be shown."""
+        """Reject values that could not be displayed."""
         _check_texts([text for pair in dict(self.tags).items() for text in pair])
         if self.position > _NUMBER_MAX >> 1 or self.lag_ms > _NUMBER_MAX >> 11:
             raise ValueError("a position and a lag in microseconds have 63 bits")

@@ -1,1 +1,1 @@
-"""Commands that speak to the admin API of a running cluster; `remote` is what they share."""
+"""Commands that call the admin API of a running cluster. `remote` has their shared code."""

@@ -1,4 +1,4 @@
-"""`phantomdb audit`: who has done what at the admin APIs."""
+"""`phantomdb audit`: the audit log of the admin API."""
 
 import json
 

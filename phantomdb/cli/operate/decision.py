@@ -1,4 +1,4 @@
-"""`phantomdb decision`: what has happened to a cluster, and why."""
+"""`phantomdb decision`: cluster events and their causes."""
 
 import json
 

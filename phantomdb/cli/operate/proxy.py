@@ -1,4 +1,4 @@
-"""`phantomdb proxy`: files for balancers."""
+"""`phantomdb proxy`: configurations for load balancers."""
 
 import re
 

@@ -1,6 +1,6 @@
-"""What commands share that speak to an admin API: options, logins, output and exit codes.
+"""The options, logins, output and exit codes that admin commands share.
 
-Exit codes: 0 done; 1 the answer is no; 2 usage; 3 refused; 4 the outcome is unknown; 130
+Exit codes: 0 done, 1 not found or not confirmed, 2 usage, 3 refused, 4 outcome unknown, 130
 interrupted.
 """
 
@@ -60,24 +60,24 @@ _OPTIONS = (
     click.option("--json", "as_json", is_flag=True, help="Print one JSON object per line."),
     click.option("--no-color", is_flag=True, help="Print without colours."),
 )
-#: Of commands that ask before they act.
+#: The option of commands that ask for confirmation.
 YES = click.option("--yes", "--force", "is_sure", is_flag=True, help="Do not ask for confirmation.")
 
 
 @dataclass(frozen=True, slots=True)
 class Remote:
-    """A api, and how what it says is shown."""
+    """A client of the admin API, and the output for its results."""
 
     admin: Admin
     output: TerminalOutput
     as_json: bool
 
     def cluster(self) -> view.ClusterView:
-        """Return what the node says of its cluster."""
+        """Return the node's view of its cluster."""
         return view.read(self.admin.ask("GET", "/cluster").encode(), self.admin.address)
 
     def show(self, columns: Sequence[str], rows: Sequence[Mapping[str, object]]) -> None:
-        """Print some columns of rows for people, or all for programs."""
+        """Print the given columns as a table, or whole rows as JSON."""
         if self.as_json:
             for row in rows:
                 click.echo(json.dumps(row))
@@ -85,12 +85,12 @@ class Remote:
             self.output.table(columns, [[row.get(name) for name in columns] for row in rows])
 
     def done(self, what: str) -> None:
-        """Print how an act has ended."""
+        """Print the result of an action."""
         click.echo(json.dumps({"done": what}) if self.as_json else what)
 
 
 def remote(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the options that all have, and a `Remote` in their place."""
+    """Add the shared options to a command, and pass it a `Remote` built from them."""
 
     @functools.wraps(command)
     def run(

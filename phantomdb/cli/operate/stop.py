@@ -1,4 +1,4 @@
-"""`phantomdb stop`: drain a node, and end it."""
+"""`phantomdb stop`: drain and stop a node."""
 
 import json
 
@@ -10,7 +10,7 @@ from phantomdb.client.processes import Deadline
 from phantomdb.client.view import Unreachable
 from phantomdb.node.world import RealWorld
 
-#: Between two looks whether it has gone, in seconds.
+#: The polling interval while the node stops.
 _LOOK_S = 0.1
 
 

@@ -1,4 +1,4 @@
-"""`phantomdb token`: logins of programs at the admin API."""
+"""`phantomdb token`: bearer tokens for the admin API."""
 
 import json
 

@@ -1,14 +1,14 @@
-"""Who should be the primary, and why who is.
+"""Switchovers, and the record of why the primary changed.
 
-Elections and leases are the core's, and need nothing here. These decide what is wanted, and keep
-the record.
+The core holds elections and leases by itself. This package only chooses preferred leaders, and
+records events.
 
 ```text
-configuration   what operators have set
-lag             how old a node's replicas may be
-roster          what each member is like
-candidates      who could take over, and why others could not
-switchover      leaderships go to one member
-event_history       a decision row for each transition
+configuration   cluster-wide settings made by operators
+lag             measures a replica's staleness
+roster          each member's state, lag and tags
+candidates      chooses a switchover's target
+switchover      moves all leaderships to one member
+event_history   writes a decision row for each transition
 ```
 """

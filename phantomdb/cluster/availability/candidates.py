@@ -1,7 +1,7 @@
-"""Who could take over from a primary, and why others could not: a function of values.
+"""Chooses the target of a switchover, as a pure function.
 
-No choice can lose a write, for the core leaves a group only to a member that misses nothing. A bad
-one keeps writes waiting while its candidate catches up.
+No choice can lose a write, because the core transfers leadership only to a member that has caught
+up. A poor choice only delays writes while the target catches up.
 """
 
 from collections.abc import Sequence
@@ -9,20 +9,20 @@ from dataclasses import dataclass
 
 from phantomdb.cluster.availability.roster import Seen
 
-#: A candidate that may be older has lost touch with its leaders.
+#: A member with more lag than this has lost contact with its leaders.
 LAG_MS_MAX = 5_000
 
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """Whom it has fallen on, if anybody, and why not on each of the others, by their names."""
+    """The chosen member, if any, and the reason for rejecting each other member, by name."""
 
     chosen: Seen | None
     rejected: dict[str, str]
 
 
 def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: int) -> Choice:
-    """Choose the member that misses least; if one is `wanted` by name, that or none."""
+    """Choose the eligible member with the least lag. If `wanted` names one, only that counts."""
     others = [member for member in members if member.node != former]
     against = {it.name: _objection(it, wanted, lag_bytes_max) for it in others}
     fit = [member for member in others if not against[member.name]]

@@ -1,4 +1,4 @@
-"""What operators have set for the whole cluster: one row, which each node reads when it changes."""
+"""The cluster-wide configuration: one row, which each node reads again when it changes."""
 
 import json
 from dataclasses import asdict, dataclass, field, fields
@@ -10,24 +10,24 @@ from phantomdb.core.rows import RowSpan, RowWrite
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """All of it."""
+    """The settings that operators make through the admin API."""
 
-    #: Maintenance: nodes move no leadership that works, unless somebody asks for it now.
+    #: Maintenance mode: a healthy leader is moved only on an immediate request.
     is_paused: bool = False
-    #: What a candidate may miss: writes wait while it catches up.
+    #: The most that a switchover's target may lag, since writes wait while it catches up.
     lag_bytes_max: int = 1 << 20
-    #: Settings that all sessions begin with.
+    #: Settings that all new sessions start with.
     parameters: dict[str, str] = field(default_factory=dict)
-    #: A switchover to come, as `/cluster` shows it: `at`, `from`, and perhaps `to`.
+    #: A scheduled switchover, as `/cluster` shows it: `at`, `from`, and optionally `to`.
     scheduled: dict[str, str] = field(default_factory=dict)
 
     def write(self, seen: int) -> RowWrite:
-        """Return what puts it in the place of the one of that version."""
+        """Return the write that stores this, provided that the row still has version `seen`."""
         return RowWrite(CONFIGURATION, [0], json.dumps(asdict(self)).encode(), seen)
 
 
 class Configured:
-    """The configuration as one node knows it."""
+    """One node's cached copy of the configuration."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -36,7 +36,7 @@ class Configured:
         self.known = Configuration()
 
     async def read(self) -> tuple[Configuration, int]:
-        """Return the newest and its version; raises what `Node.read_rows` does."""
+        """Return the latest configuration and its version. Raises as `Node.read_rows` does."""
         [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(CONFIGURATION, [0])])
         if rows and rows[0].version > self._version:
             said = json.loads(rows[0].value)
@@ -47,7 +47,7 @@ class Configured:
         return self.known, self._version
 
     async def follow(self) -> None:
-        """Read it if anything has happened in its group: a cluster at rest is asked nothing."""
+        """Refresh the copy if the system group has changed, so an idle cluster does no reads."""
         applied = self._node.group(SYSTEM_GROUP).applied
         if applied != self._applied:
             await self.read()

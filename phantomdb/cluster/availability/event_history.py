@@ -1,8 +1,8 @@
-"""A decision row for each transition, which says why: a new primary, a member's state, a quorum.
+"""Records cluster events as decision rows: new primaries, members' states and lost quorums.
 
-The primary writes of itself and of the members; each node writes of a time in which it knew no
-leader. What cannot be written waits here until it can, and is lost with the process: the log has it
-too. Nothing rests on these rows but people.
+The primary records its own election and changes in members' states. Every node records its own
+periods without a leader. Rows queue in memory until they can be written; if the process dies first,
+only the log has them. The rows are for operators, and no code depends on them.
 """
 
 import logging
@@ -17,13 +17,13 @@ from phantomdb.core import Node
 
 logger = logging.getLogger(__name__)
 
-#: So long without a leader is no election any more, in supports.
+#: After this many lease promises without a leader, the quorum counts as lost.
 QUORUM_SUPPORTS = 4
-#: Rows that wait to be written.
+#: The most rows that can be queued.
 _WAITING_MAX = 256
-#: So many of the last rows are looked through for one of a moment ago.
+#: How many of the latest rows are searched for duplicates and causes.
 _RECENT = 16
-#: What a state means.
+#: The explanation of each member state.
 _BECAUSE = {
     "running": "it serves, and its disk is well",
     "starting": "it was started",
@@ -37,7 +37,7 @@ _BECAUSE = {
 
 
 def why_elected(former: str, state: str, *, was_left: bool) -> str:
-    """Say why there is a new primary, by the state of the `former` and whether that `was_left`."""
+    """Explain an election from the former primary's state, and whether it stepped down."""
     if state not in ("running", "starting"):
         return f"{former} is {state}: {_BECAUSE.get(state, 'it says so')}"
     if was_left:
@@ -46,7 +46,7 @@ def why_elected(former: str, state: str, *, was_left: bool) -> str:
 
 
 class EventHistory:
-    """Sees transitions, and writes them down."""
+    """Detects transitions and writes their decision rows."""
 
     def __init__(self, node: Node, roster: Roster) -> None:
         self._node = node
@@ -56,11 +56,11 @@ class EventHistory:
         #: The last leader that was known, its term, and when.
         self._leader, self._term, self._led_at = 0, 0, trio.current_time()
         self._is_lost = False
-        #: Elections until then that a leader had asked for.
+        #: The number of elections that followed a leadership transfer, as of the last check.
         self._transfers = 0
 
     def look(self) -> None:
-        """Note what has changed since the last look."""
+        """Queue a row for each change since the last call."""
         system, own, stats = self._node.group(SYSTEM_GROUP), self._roster.own, self._node.stats()
         without_s = trio.current_time() - self._led_at
         if not system.leader:
@@ -88,7 +88,7 @@ class EventHistory:
                 continue
             before = self._states.get(member.name, "running")
             self._states[member.name] = member.state
-            # What has ended the last primary, nobody has written down.
+            # No primary was there to record the former primary's failure.
             is_news = member.state != before or (is_new and member.state != "running")
             if system.leader == own.node and is_news:
                 why = _BECAUSE.get(member.state, "it says so")
@@ -110,7 +110,7 @@ class EventHistory:
         )
 
     async def write(self) -> None:
-        """Write what waits, each once; raises `PhantomError`, and the rest waits on."""
+        """Write each queued row once. Raises `PhantomError`, leaving the rest queued."""
         decisions, history = Journal(self._node, DECISIONS), Journal(self._node, HISTORY)
         while self._waiting:
             entry = self._waiting[0]

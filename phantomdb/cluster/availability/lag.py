@@ -1,17 +1,17 @@
-"""How old a replica may be, without comparing clocks.
+"""Measures a replica's staleness without comparing clocks.
 
-Its leader tells again and again how far the group has committed. A replica that has applied as much
-has all that there was when it heard so, less the time of the message on its way.
+The leader regularly reports its commit index. Once the replica has applied that index, it has
+everything that was committed when the report arrived, apart from the message's travel time.
 """
 
 from collections import deque
 
-#: Reports that are remembered: half an hour of them. Beyond it a lag is told too large.
+#: Half an hour of reports. Beyond that, the lag is overestimated.
 _REPORTS_MAX = 4_096
 
 
 class LagMeter:
-    """Of one replica; times are seconds of a monotonic clock."""
+    """Measures one replica's lag. Times are seconds of a monotonic clock."""
 
     def __init__(self) -> None:
         self._ahead: deque[tuple[float, int]] = deque(maxlen=_REPORTS_MAX)
@@ -19,15 +19,15 @@ class LagMeter:
 
     @property
     def is_behind(self) -> bool:
-        """Whether it was told of more than it had applied at the last look."""
+        """Whether a reported commit index was still unapplied at the last `lag_s`."""
         return bool(self._ahead)
 
     def heard(self, commit: int, now: float) -> None:
-        """Take a leader's word."""
+        """Record a commit index that the leader reported."""
         self._ahead.append((now, commit))
 
     def lag_s(self, applied: int, now: float) -> float | None:
-        """Return how long ago it surely missed nothing; `None` if it never has."""
+        """Return the time since the replica was last known to be current, or `None` if never."""
         while self._ahead and self._ahead[0][1] <= applied:
             self._current_at, _ = self._ahead.popleft()
         return None if self._current_at is None else now - self._current_at

@@ -1,6 +1,6 @@
-"""What each member is like, as far as this node knows: its state, its lag and its tags.
+"""This node's view of each member: its state, lag and tags.
 
-Each node measures itself, and tells the others. What they have told is half a second old.
+Each node measures itself and reports to the others, so their values are up to half a second old.
 """
 
 from collections import defaultdict
@@ -16,18 +16,18 @@ from phantomdb.core.profile import Lag
 from phantomdb.wire import messages
 from phantomdb.wire.messages import GroupReport, NodeReport
 
-#: A member that is linked and has not reported for so long is paused or cut off, in seconds.
+#: A connected member that has not reported for this long is paused or partitioned.
 SILENT_S = 5.0
-#: States of a member of which nothing comes.
+#: The states of a member that sends nothing.
 AWAY = ("unreachable", "stopped", "silent")
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """A member; `report` is the last that has come.
+    """A member with its latest `report`.
 
-    `state` is `running`, `starting`, `stopping`, `degraded` (a full disk), `stalled` (one that does
-    not answer), or one of `AWAY`.
+    `state` is `running`, `starting`, `stopping`, `degraded` (full disk), `stalled` (unresponsive
+    disk), or one of `AWAY`.
     """
 
     node: int
@@ -37,22 +37,22 @@ class Seen:
 
     @property
     def lag(self) -> Lag | None:
-        """What it misses, if that is known."""
+        """The member's lag, if known."""
         if self.report is None or not self.report.has_caught_up or self.state in AWAY:
             return None
         return Lag(self.report.lag_bytes, self.report.lag_ms)
 
     @property
     def shuns_leading(self) -> bool:
-        """Whether it is tagged `nofailover`."""
+        """Whether the member is tagged `nofailover`."""
         return self.report is not None and self.report.tags.get("nofailover") == "true"
 
 
 class Roster:
-    """Tells of this node, and keeps what others tell."""
+    """Sends this node's reports, and stores those of the others."""
 
     def __init__(self, node: Node, disks: Disks, links: Links, own: NodeReport) -> None:
-        """Of `own` stays what no time changes."""
+        """`own` supplies the constant fields of this node's report."""
         self._node = node
         self._disks = disks
         self._links = links
@@ -61,22 +61,22 @@ class Roster:
         self._meters: defaultdict[int, LagMeter] = defaultdict(LagMeter)
 
     def linked(self, peer: int) -> None:
-        """Forget what a member has said over its last link: it may be another life, or release."""
+        """Forget a member's last report on a new link: it may have restarted or upgraded."""
         self._told.pop(peer, None)
 
     def heard(self, peer: int, report: NodeReport) -> None:
-        """Take what a member says of itself."""
+        """Store a member's report."""
         self._told[peer] = (report, trio.current_time())
 
     def heard_of_groups(self, report: GroupReport) -> None:
-        """Take what a leader says, unless it was deposed."""
+        """Record a leader's commit indexes, unless they are from another term."""
         terms = {group.id: group.term for group in self._node.status()}
         for led in report.led():
             if terms.get(led.group) == led.term:
                 self._meters[led.group].heard(led.commit, trio.current_time())
 
     def tell(self, phase: str) -> None:
-        """Measure this node, and tell the others."""
+        """Measure this node's lag, and send its report to the others."""
         now, groups = trio.current_time(), self._node.status()
         for group in groups:
             if group.leader == self._node.id:
@@ -98,15 +98,15 @@ class Roster:
 
     @property
     def own(self) -> Seen:
-        """The member that runs here."""
+        """This node."""
         return self.member(self._node.id)
 
     def members(self) -> list[Seen]:
-        """Return all, by their numbers."""
+        """Return all members, ordered by number."""
         return [self.member(number) for number in sorted(self._node.members)]
 
     def member(self, number: int) -> Seen:
-        """Return one."""
+        """Return the member with that number."""
         now, is_own = trio.current_time(), number == self._node.id
         report, heard_at = (self._own, now) if is_own else self._told.get(number, (None, now))
         phase, disk = report.phase if report else "serving", self._disks.of(number)

@@ -1,8 +1,8 @@
-"""Leaderships go to one member: when somebody asks, when it was scheduled, or for a tag.
+"""Moves all leaderships to one member: on request, on schedule, or because of `nofailover`.
 
-Any node can see to it. It writes down why, and asks the leader of each group until the candidate
-leads them all: a primary that leads the rows too answers without a hop. Should that node end
-meanwhile, each group is led by one or the other, and nothing is left to be cleared up.
+Any node can coordinate a switchover. It records the reason, then asks each group's leader to
+transfer until the target leads them all, so that the primary serves rows without an extra hop. If
+the coordinator dies, every group still has a leader and nothing needs cleaning up.
 """
 
 import contextlib
@@ -22,21 +22,21 @@ from phantomdb.core import Node
 from phantomdb.wire import messages
 from phantomdb.wire.messages import HandOver
 
-#: Between two requests to leaders that have not left yet, in seconds.
+#: The interval between repeated transfer requests.
 ASK_AGAIN_S = 0.02
-#: How long they are asked, in supports: each try keeps writes waiting for one at most.
+#: The time limit of a switchover, in lease promises. One attempt blocks writes for at most one.
 PATIENCE_SUPPORTS = 3
-#: Requests that wait here; more are sent again.
+#: The most transfer requests that can be queued. Dropped ones are sent again.
 _WISHES_MAX = 64
 
 
 class NoSwitchover(Refused):
-    """The cluster is not as the request thinks, or nobody could take over."""
+    """The request does not match the cluster's state, or no member can take over."""
 
 
 @dataclass(frozen=True, slots=True)
 class Switchover:
-    """One that is possible now."""
+    """A switchover that is currently possible."""
 
     former: Seen
     term: int
@@ -45,7 +45,7 @@ class Switchover:
 
 
 class Switcher:
-    """Plans switchovers, carries them out, and does this node's part in those of others."""
+    """Plans and runs switchovers, and handles other nodes' transfer requests."""
 
     def __init__(self, node: Node, roster: Roster, configured: Configured) -> None:
         self._node = node
@@ -55,7 +55,7 @@ class Switcher:
         self._send, self._wishes = trio.open_memory_channel[HandOver](_WISHES_MAX)
 
     def plan(self, *, leader: str, candidate: str) -> Switchover:
-        """Plan one; a name that is empty is anybody's. Raises `NoSwitchover`, `NoLeader`."""
+        """Plan a switchover. An empty name matches any. Raises `NoSwitchover` or `NoLeader`."""
         system = self._node.group(SYSTEM_GROUP)
         if not system.leader:
             hint = "A majority elects one by itself; fewer cannot be made to."
@@ -79,16 +79,16 @@ class Switcher:
         return choose(self._roster.members(), former, wanted=wanted, lag_bytes_max=most)
 
     def transfer_target(self) -> int:
-        """Return whom this node should leave its groups to; 0 where the quickest will do."""
+        """Return the member that should get this node's groups, or 0 if any will do."""
         is_open = not any(member.shuns_leading for member in self._roster.members())
         chosen = None if is_open else self._choose(self._node.id, "").chosen
         return chosen.node if chosen else 0
 
     async def carry_out(self, plan: Switchover, why: str) -> None:
-        """Return once the candidate leads; cancelled, it may lead some groups or all.
+        """Return once the target leads all groups. If cancelled, it may lead some or all.
 
-        Raises `NoSwitchover` if another is elected first, `UnknownOutcome` if it takes too long,
-        and what `Journal.append` does.
+        Raises `NoSwitchover` if another member is elected first, `UnknownOutcome` on a timeout, and
+        any error of `Journal.append`.
         """
         node, target = self._node, plan.candidate
         await self._decisions.append(
@@ -117,26 +117,26 @@ class Switcher:
         raise UnknownOutcome(f"{target.name} has not taken over in time, and still may", hint=hint)
 
     def _check_unrivalled(self, plan: Switchover) -> None:
-        """Give up once a later term has another primary: two who insist would never end."""
+        """Give up if a later term has another primary, or two switchovers could loop."""
         system = self._node.group(SYSTEM_GROUP)
         if system.term != plan.term and system.leader not in (0, plan.candidate.node):
             rival = self._roster.member(system.leader)
             raise NoSwitchover(f"{rival.name} has become the leader meanwhile")
 
     def heard(self, wish: HandOver) -> None:
-        """Take a request to leave a group."""
+        """Queue a request to transfer a group's leadership."""
         with contextlib.suppress(trio.WouldBlock):
             self._send.send_nowait(wish)
 
     async def run(self) -> None:
-        """Grant such requests, for ever."""
+        """Handle queued transfer requests until cancelled."""
         async for wish in self._wishes:
             terms = {group.id: group.term for group in self._node.status()}
             if terms.get(wish.group) == wish.term and wish.target in self._node.members:
                 await self._node.leave(wish.group, wish.target)
 
     async def look(self) -> None:
-        """Do what is due without anybody asking; raises `PhantomError`."""
+        """Run a switchover that is due by schedule or by `nofailover`. Raises `PhantomError`."""
         known, led, own = self._configured.known, self._node.led(), self._roster.own
         if known.is_paused:
             return
@@ -153,7 +153,7 @@ class Switcher:
         return bool(scheduled) and datetime.fromisoformat(scheduled["at"]) <= self._node.now()
 
     async def _keep_schedule(self) -> None:
-        """Take a switchover off the schedule, and then try it: so it is tried once at most."""
+        """Unschedule the due switchover before running it, so that it runs at most once."""
         known, version = await self._configured.read()
         due = known.scheduled
         if known.is_paused or not self._is_due(due):

@@ -1,8 +1,8 @@
-"""Where a node is reached, and what is asked of who comes.
+"""A node's listening sockets and TLS configuration.
 
 ```text
-listening      the sockets that it listens on
-addresses      what others are told of them, and where it may listen
-certificates   the node's files: read at the start and when they change
+listening      opens the sockets
+addresses      checks listen addresses, and chooses the advertised ones
+certificates   loads the node's certificate, and reloads it when it changes
 ```
 """

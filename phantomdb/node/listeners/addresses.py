@@ -13,7 +13,7 @@ from phantomdb.base.world import Address, is_loopback
 
 
 def is_any(host: str) -> bool:
-    """Whether it stands for all addresses of a machine."""
+    """Whether a host is a wildcard address."""
     try:
         return ip_address(host).is_unspecified
     except ValueError:
@@ -21,7 +21,7 @@ def is_any(host: str) -> bool:
 
 
 def check_reachable(settings: NodeSettings) -> None:
-    """Refuse addresses that others reach where nobody could tell who they are."""
+    """Raise `UsageError` for a non-loopback address without `--certs` or `--insecure`."""
     if settings.is_insecure:
         return
     readers = [settings.listen_pg_read] if settings.listen_pg_read else []
@@ -40,9 +40,10 @@ def advertised(
     is_own: Callable[[str], bool],
     host_name: Callable[[], str],
 ) -> Address:
-    """Return what others are told of a listener that listens on `bound`.
+    """Return the address to advertise for a listener on `bound`.
 
-    `is_own` says whether a host is this machine; `host_name` gives its name.
+    `told` is the `--advertise-..` option. `is_own` tests whether a host is this machine, and
+    `host_name` returns this machine's name.
     """
     if told is not None:
         return Address(told.host, told.port or bound.port)

@@ -1,7 +1,7 @@
-"""A node's certificates: read at the start, and again whenever their files change.
+"""Loads a node's certificates at startup, and again whenever their files change.
 
-Files that will not do end the start. Later they change nothing: what was read before stays in use,
-and the log says why. Connections that are open keep what they were made with.
+Invalid files fail the startup. Later they are logged and ignored, and the previous certificates
+stay in use. Open connections are not affected by a reload.
 """
 
 import logging
@@ -16,22 +16,22 @@ from phantomdb.core import Certified, Files, Reactor, Security
 
 logger = logging.getLogger(__name__)
 
-#: How often it is looked whether the files have changed, in seconds.
+#: The interval between checks for changed files.
 LOOK_S = 5.0
-#: How often a node that is insecure says so, and one whose certificate ends soon, in seconds.
+#: The intervals between warnings about `--insecure`, and about an expiring certificate.
 SAY_INSECURE_S = 60.0
 SAY_EXPIRY_S = 86_400.0
-#: From when on it is said that a certificate ends, in seconds before.
+#: How long before a certificate's expiry the warnings begin.
 EXPIRY_S = 30 * 86_400
 
 
 class Certificates:
-    """The files of one node, and what was read of them last."""
+    """A node's certificate files, and the TLS configuration last loaded from them."""
 
     def __init__(self, settings: NodeSettings) -> None:
-        """Read them; raises `UsageError` if they cannot be read or will not do."""
+        """Load the files. Raises `UsageError` if they are unreadable or invalid."""
         self._settings = settings
-        #: What was said last of files that will not do.
+        #: The last logged problem with the files.
         self._said = ""
         self._files = self._read()
         self.security = self._made(self._files)
@@ -44,11 +44,11 @@ class Certificates:
 
     @property
     def own(self) -> Certified | None:
-        """What the node's own certificate says."""
+        """The identity in the node's certificate."""
         return self.security.own
 
     def check_member(self, name: str) -> None:
-        """Refuse to run as a member of another name: its peers would refuse its links."""
+        """Raise `Refused` unless the certificate names this member, as its peers require."""
         own = self.own
         if own is not None and own.name != name:
             raise Refused(
@@ -57,7 +57,7 @@ class Certificates:
             )
 
     def renew(self, reactor: Reactor) -> None:
-        """Read the files again if they have changed, and use them from now on if they will do."""
+        """Reload the files if they have changed, and use them if they are valid."""
         try:
             files = self._read()
             if files == self._files:
@@ -75,7 +75,7 @@ class Certificates:
         logger.info("certificates are read again: %s", self._shown())
 
     async def watch(self, reactor: Reactor) -> None:
-        """Look after the files for ever, and say what is to be said of them."""
+        """Reload changed files and log periodic warnings, until cancelled."""
         insecure_at = expiry_at = trio.current_time()
         while True:
             now = trio.current_time()

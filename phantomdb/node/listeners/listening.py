@@ -1,7 +1,7 @@
-"""The addresses that a node listens on, for peers, for SQL clients and for operators.
+"""Opens a node's listening sockets for peers, SQL clients and the admin API.
 
-All are opened before anything is touched, so that a port in use is told first. They are the
-reactor's to serve, which numbers them in their order.
+They are opened first, so that a port in use is reported before anything is changed. The reactor
+then serves them, and identifies each by its position.
 """
 
 import errno
@@ -27,7 +27,7 @@ class PortInUse(InUse):
 
 @dataclass(frozen=True, slots=True)
 class Listeners:
-    """Listening sockets; the first of each kind is the one that others are told of."""
+    """A node's listening sockets. The first of each kind is advertised."""
 
     peers: tuple[Listener, ...]
     clients: tuple[Listener, ...]
@@ -36,12 +36,12 @@ class Listeners:
 
     @property
     def by_kind(self) -> list[tuple[Listener, ...]]:
-        """All of them, in the reactor's order."""
+        """The sockets, grouped by kind in the reactor's order."""
         return [self.peers, self.clients, self.readers, (self.admin,)]
 
     @classmethod
     def open(cls, settings: NodeSettings, world: World) -> Self:
-        """Listen on all; raises `UsageError`, `PortInUse`."""
+        """Open all sockets. Raises `UsageError` or `PortInUse`."""
         network = world.network
         opened: list[Listener] = []
 
@@ -67,12 +67,12 @@ class Listeners:
         return cls(tuple(peers), tuple(clients), readers, admin)
 
     def close(self) -> None:
-        """Close all that are still open; connections live on."""
+        """Close the listening sockets. Established connections stay open."""
         for listener in chain(*self.by_kind):
             listener.close()
 
     def tell(self, event: DoorFull | AcceptFailed) -> None:
-        """Say what a listener of the reactor's has trouble with."""
+        """Log a listener's problem."""
         name = [*chain(*self.by_kind)][event.door].name
         if isinstance(event, DoorFull):
             logger.warning("%s has no room for more connections: they wait", name)
@@ -97,7 +97,7 @@ def _refusals(where: Address | Path) -> Iterator[None]:
 
 
 def check_descriptors(descriptors: int) -> None:
-    """Refuse a limit of descriptors with which a node would not get far."""
+    """Raise `UsageError` if the file descriptor limit is too low for a node."""
     if descriptors < Slots.DESCRIPTORS_MIN:
         raise UsageError(
             f"this process may open {descriptors} files and connections",

@@ -1,6 +1,6 @@
-"""Logs as JSON lines on stderr: time, level, node, logger, message, and the fields of the record.
+"""Logs as JSON lines on stderr, with time, level, node, logger and message.
 
-A record has fields where whoever logs gives them: `extra={"fields": {..}}`.
+Callers add further keys with `extra={"fields": {..}}`.
 """
 
 import json
@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 
 
 class JsonFormatter(logging.Formatter):
-    """One object a line."""
+    """Formats each record as one line of JSON."""
 
     def __init__(self, node: str) -> None:
         super().__init__()

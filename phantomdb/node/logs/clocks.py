@@ -1,8 +1,7 @@
-"""What the log says of this node's clock.
+"""Logs the waits and jumps of this node's clock.
 
-The core decides alone what it waits for and where its time goes
-(`rust_core/node/src/replication/clock`); each of its steps is a line here. Wall clocks are not
-compared: a wrong one shows in the log of its own machine's time service, not here.
+The core makes those decisions (`rust_core/node/src/replication/clock`). Wall clocks are never
+compared, so a wrong one does not show in this log.
 """
 
 import logging
@@ -13,18 +12,18 @@ from phantomdb.core.events import ClockChanged
 
 logger = logging.getLogger(__name__)
 
-#: A wait of less than this is part of every start and no warning, in milliseconds.
+#: A wait up to this long is normal at startup, and is not logged as a warning.
 USUAL_WAIT_MS = 2_000
 
 
 class ClockLog:
-    """Writes the core's news of the clock down."""
+    """Logs the core's clock events."""
 
     def __init__(self) -> None:
         self._waits_since: float | None = None
 
     def changed(self, news: ClockChanged) -> None:
-        """Take one."""
+        """Log one event."""
         what, ms = news.what, news.ms
         if what in {"starts", "asks", "waits"}:
             self._waits_since = trio.current_time()

@@ -1,7 +1,6 @@
-"""What the log says of this node's disk.
+"""Logs when this node's disk fills up, stalls or recovers.
 
-It gets full, has room again, stops to answer, answers again: each turn is a line. Nothing here
-decides: the core refuses writes and hands leaderships over by itself.
+This module makes no decisions: the core refuses writes and transfers leaderships by itself.
 """
 
 import logging
@@ -13,19 +12,19 @@ from phantomdb.core.events import DiskChanged
 
 logger = logging.getLogger(__name__)
 
-#: Between two looks whether the disk answers, in seconds.
+#: The interval between checks for a stalled disk.
 LOOK_S = 0.5
 
 
 class DiskLog:
-    """Writes down what is news of the disk."""
+    """Logs changes in the disk's state."""
 
     def __init__(self, disks: Disks) -> None:
         self._disks = disks
         self._is_stalled = False
 
     def changed(self, disk: DiskChanged) -> None:
-        """Say that it got full, or has room again."""
+        """Log that free space has crossed a threshold."""
         sizes = f"{disk.free} of {disk.total} bytes are free, {disk.reserve} are kept in reserve"
         if disk.room == "enough":
             logger.info("the disk has room again: %s; writes are taken", sizes)
@@ -37,13 +36,13 @@ class DiskLog:
             logger.error("the disk is almost used up: %s; nothing new is kept here", sizes)
 
     async def run(self) -> None:
-        """Say when it stops to answer and when it begins again, for ever."""
+        """Check for stalls until cancelled."""
         while True:
             await trio.sleep(LOOK_S)
             self.look()
 
     def look(self) -> None:
-        """Say if the disk has stopped to answer since the last look, or has begun again."""
+        """Log if the disk has stalled or recovered since the last call."""
         waited_s = self._disks.stalled_s()
         if waited_s and not self._is_stalled:
             logger.error(

@@ -1,7 +1,7 @@
-"""The log of slow statements: a line for each that is told of.
+"""The slow statement log.
 
-Values of parameters are not in it, for they are rows, and who may read a log need not be allowed to
-read those. The text is as its client wrote it.
+A line has the statement's text but no parameter values. Those are user data, which readers of the
+log may not be allowed to see.
 """
 
 import logging
@@ -13,7 +13,7 @@ logger = logging.getLogger(__name__)
 
 
 def log_slow(slow: SlowStatement) -> None:
-    """Write one."""
+    """Log one slow statement."""
     how = f", failed with {slow.sqlstate}" if slow.sqlstate else ""
     waits = sorted(slow.waited_ms.items(), key=lambda wait: -wait[1])
     waited = ", ".join(f"{what} {ms} ms" for what, ms in waits) or "nothing"
@@ -28,7 +28,7 @@ def log_slow(slow: SlowStatement) -> None:
 
 
 def log_left_out(count: int) -> None:
-    """Say how many more there were within a second."""
+    """Log how many slow statements the rate limit has omitted."""
     logger.warning(
         "%d more slow statements within a second", count, extra={"fields": {"left_out": count}}
     )

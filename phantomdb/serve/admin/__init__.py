@@ -1,11 +1,11 @@
-"""Requests of operators and their tools.
+"""The admin API.
 
 ```text
-listener      from a request to its answer: the route, who asks, what an error becomes
-calls     what a route gets and gives
-login     who somebody is, and what it may do
-patroni   Patroni's paths: the cluster, its history, switchovers, restarts
+dispatch  routes a request, authenticates it, and maps errors to responses
+calls     the arguments and results of route handlers
+login     authentication and access levels
+patroni   Patroni's routes: the cluster, its history, switchovers, restarts
 config    /config
-records   ours, under /v1: decisions, audit, tokens
+records   the routes under /v1: decisions, audit, tokens
 ```
 """

@@ -1,4 +1,4 @@
-"""What a route of the admin API gets and gives."""
+"""The arguments and results of the admin API's route handlers, and validation of request bodies."""
 
 import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -18,28 +18,28 @@ from phantomdb.core.rows import RowWrite
 from phantomdb.serve.admin.login import Caller, Power
 
 _T = TypeVar("_T")
-#: Objects and lists of a body: the deepest has three.
+#: The most objects and arrays in a body. The deepest valid body has three.
 _BRACKETS_MAX = 64
 
 
 class Process(Protocol):
-    """What can be asked of the node's process."""
+    """Control of the node's process."""
 
-    #: When it is to restart, if it is.
+    #: The time of a scheduled restart, if any.
     restarts_at: datetime | None
 
     def stop(self, *, grace_s: float | None = None, restarts: bool = False) -> None:
-        """Begin to stop, with another grace than its own if one is given."""
+        """Begin a graceful shutdown, optionally with another grace period."""
         ...
 
     def reload(self) -> None:
-        """Read again what can change while it runs."""
+        """Reload the certificates."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Services:
-    """What routes work with."""
+    """The node's services that route handlers use."""
 
     node: Node
     configured: Configured
@@ -50,7 +50,7 @@ class Services:
 
 @dataclass(frozen=True, slots=True)
 class Response:
-    """An answer."""
+    """An HTTP response."""
 
     status: int
     body: bytes
@@ -59,38 +59,38 @@ class Response:
 
     @classmethod
     def of(cls, value: object, status: int = 200) -> Self:
-        """Return one of JSON."""
+        """Return a JSON response."""
         return cls(status, json.dumps(value).encode() + b"\n")
 
     @classmethod
     def saying(cls, text: str, status: int = 200) -> Self:
-        """Return a sentence, as Patroni answers acts."""
+        """Return a plain text response, as Patroni does for actions."""
         return cls(status, text.encode(), "text/plain; charset=utf-8")
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A request of somebody who may make it."""
+    """An authorised request."""
 
     request: HttpRequest
     caller: Caller
     services: Services
 
     def body(self, *names: str) -> dict[str, object]:
-        """Return the object that was sent; raises `UsageError` unless it has only those names."""
+        """Return the JSON body. Raises `UsageError` unless it is an object with only these keys."""
         sent = self.request.body or b"{}"
         if sent.count(b"{") + sent.count(b"[") > _BRACKETS_MAX:
             raise UsageError(f"the body has more than {_BRACKETS_MAX} objects and lists")
         try:
             found = json.loads(sent)
-            # Halves of characters and NaN are read, and could not be written.
+            # The parser accepts lone surrogates and NaN, which could not be stored.
             json.dumps(found, ensure_ascii=False, allow_nan=False).encode()
         except ValueError as error:
             raise UsageError("the body is no JSON") from error
         return members(found, "the body", names)
 
     async def audit(self, detail: Mapping[str, object], beside: Sequence[RowWrite] = ()) -> None:
-        """Write the audit row with the rows of the act; one without rows comes after it."""
+        """Commit an audit row with the action's rows. An action without rows runs afterwards."""
         node, request = self.services.node, self.request
         entry = {
             "role": self.caller.role,
@@ -103,7 +103,7 @@ class Call:
         await Journal(node, AUDIT).append(entry, beside)
 
     def future(self, text: str) -> datetime:
-        """Read a time that is to come; raises `UsageError`."""
+        """Parse a future time with a time zone. Raises `UsageError`."""
         hint = "Write it as 2030-01-31T04:00+01:00."
         try:
             said = datetime.fromisoformat(text)
@@ -117,12 +117,12 @@ class Call:
         return moment
 
 
-#: By method and path: what it takes to ask, and who answers.
+#: Maps a method and path to the required access level and the handler.
 Routes = dict[tuple[str, str], tuple[Power, Callable[[Call], Awaitable[Response]]]]
 
 
 def members(value: object, what: str, names: Sequence[str]) -> dict[str, object]:
-    """Return an object of JSON; raises `UsageError` unless it is one, and has only those names."""
+    """Return `value`. Raises `UsageError` unless it is a JSON object with only these keys."""
     if not isinstance(value, dict):
         raise UsageError(f"{what} is no object")
     for name in value:
@@ -133,7 +133,7 @@ def members(value: object, what: str, names: Sequence[str]) -> dict[str, object]
 
 
 def taken(fields: Mapping[str, object], name: str, default: _T) -> _T:
-    """Return a member of the type of its `default`, which null is too; raises `UsageError`."""
+    """Return a field, or `default` if it is null. Raises `UsageError` if their types differ."""
     value = fields.get(name)
     if value is None:
         return default

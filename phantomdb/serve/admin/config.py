@@ -1,7 +1,6 @@
-"""`/config`: the cluster's configuration in Patroni's words.
+"""`/config`: the cluster-wide configuration, under Patroni's names.
 
-PATCH merges as RFC 7386 says, PUT replaces. What would have no effect here is refused, and not kept
-as if it had one.
+PATCH merges according to RFC 7386, and PUT replaces. A key that would have no effect is refused.
 """
 
 import json
@@ -15,7 +14,7 @@ from phantomdb.core.profile import check_setting
 from phantomdb.serve.admin.calls import Call, Response, Routes, members, taken
 from phantomdb.serve.admin.login import Power
 
-#: Settings of one session or transaction, by how they begin: all together cannot have them.
+#: Prefixes of settings that only make sense for one session or transaction.
 _OF_ONE = (
     "role",
     "session_authorization",
@@ -23,7 +22,7 @@ _OF_ONE = (
     "phantom.idempotency_key",
     "phantom.session_token",
 )
-#: Parameters, and characters of one: each login sets them all.
+#: Limits on the number and length of parameters, since every login applies them all.
 _PARAMETERS_MAX, _PARAMETER_CHARACTERS_MAX = 64, 1_024
 
 

@@ -1,6 +1,7 @@
-"""From a request to its answer: the route, who asks, what an error becomes.
+"""Routes and authenticates admin requests, and maps errors to HTTP responses.
 
-Each request is a task. The reactor sends one at a time of a connection, and bounds those.
+Each request is a task. The reactor limits the connections, and delivers one request per connection
+at a time.
 """
 
 import logging
@@ -30,12 +31,12 @@ from phantomdb.serve.health import Health
 logger = logging.getLogger(__name__)
 
 ROUTES: Routes = patroni.ROUTES | config.ROUTES | records.ROUTES
-#: How long a request may take, in seconds: a wait for a leader and a switchover over a far network.
+#: The time limit of a request: enough to find a leader and switch over on a slow network.
 PATIENCE_S = 30.0
-#: How often a request begins again whose rows somebody else has written meanwhile.
+#: How often a request is retried after a write conflict.
 _REPEATS = 3
 _WITHOUT_QUORUM = "Logins and audit rows need a majority of the nodes. SIGTERM stops one without."
-#: The first class that an error is of has its status; all others are 503.
+#: The first matching class decides the status. Any other error is 503.
 _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
     (UsageError, 400),
     (TooManyGuesses, 429),
@@ -49,7 +50,7 @@ _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
 
 
 class AdminApi:
-    """Answers what the reactor does not."""
+    """Serves the HTTP requests that the reactor does not answer itself."""
 
     def __init__(
         self, reactor: Reactor, nursery: trio.Nursery, health: Callable[[], Health]
@@ -62,7 +63,7 @@ class AdminApi:
         self.services: Services | None = None
 
     def asked(self, request: HttpRequest) -> None:
-        """Take a request."""
+        """Start serving a request."""
         self._nursery.start_soon(self._serve, request)
 
     async def _serve(self, request: HttpRequest) -> None:

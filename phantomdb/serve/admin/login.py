@@ -1,9 +1,9 @@
-"""Who somebody is at the admin API, and what it may do.
+"""Authentication and authorisation for the admin API.
 
-- It is a role of SQL, proved by its password (Basic), a token (Bearer) or a client certificate.
-- Who shows none of these is the superuser where the listener of SQL would take its word for that.
-- What it may do follows from its memberships, which are looked up at each request.
-- Of a token only its hash is kept. It ends with its time, and with its role.
+- A caller is a SQL role, proved by a password (Basic), a token (Bearer) or a client certificate.
+- A caller without credentials is the superuser wherever SQL would trust that client.
+- Access follows from role memberships, which are looked up for each request.
+- Only a token's hash is stored. A token ends when it expires or its role is dropped.
 """
 
 import base64
@@ -22,17 +22,17 @@ from phantomdb.core.events import HttpRequest
 from phantomdb.core.rows import RowSpan
 from phantomdb.core.security import KnownRole
 
-#: Wrong passwords from one host that cost nothing, and for how many seconds they are remembered.
+#: Wrong passwords per host before throttling begins, and how long they are remembered.
 FREE_GUESSES = 5
 REMEMBERED_S = 10.0
-#: Between those that are looked at then, in seconds.
+#: The minimum interval between attempts from a throttled host.
 APART_S = 1.0
-#: Hosts that are remembered at once.
+#: The most hosts that are tracked.
 _HOSTS_MAX = 4_096
 
 
 class Power(IntEnum):
-    """What somebody may do; each has those below it."""
+    """An access level. Each includes the lower ones."""
 
     NONE = 0
     MONITOR = 1
@@ -41,64 +41,64 @@ class Power(IntEnum):
 
     @property
     def role(self) -> str:
-        """The role whose members have it."""
+        """The role whose members have this level."""
         return f"phantom_{self.name.lower()}"
 
 
 class NoLogin(PhantomError):
-    """Somebody has not proved who it is; it is not told which part was wrong."""
+    """Authentication failed. The caller is not told which part was wrong."""
 
     sqlstate = "28P01"
 
 
 class TooManyGuesses(NoLogin):
-    """Its password was not looked at."""
+    """The host is throttled, so the password was not checked."""
 
 
 class NotAllowed(PhantomError):
-    """A role may not do that."""
+    """The caller lacks the required access."""
 
     sqlstate = "42501"
 
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """A role, how it has logged in, and what it may do."""
+    """An authenticated role, its login method, and its access level."""
 
     role: str = ""
     login: str = ""
     power: Power = Power.NONE
 
     def needs(self, power: Power) -> None:
-        """Raise `NotAllowed` unless it has a power."""
+        """Raise `NotAllowed` unless the caller has at least this level."""
         if self.power < power:
             raise NotAllowed(f'role "{self.role}" is no member of {power.role}')
 
 
 def digest(token: str) -> str:
-    """Return what is kept of a token. It was drawn, so that nobody can try all likely ones."""
+    """Return a token's stored hash. Tokens are random, so a fast hash is safe."""
     return hashlib.sha256(token.encode()).hexdigest()
 
 
 async def newest_role(node: Node, name: str, whence: str) -> KnownRole:
-    """Look a role up, with all that any node has granted or revoked; raises `NoLeader`."""
+    """Look up a role, including every committed grant and revocation. Raises `NoLeader`."""
     await node.barrier(ROWS_GROUP)
     return await node.role(name, whence)
 
 
 class Guesses:
-    """Wrong passwords by host: how many, and when the last was."""
+    """Throttles hosts by the number and time of their wrong passwords."""
 
     def __init__(self) -> None:
         self._wrong: dict[str, tuple[int, float]] = {}
 
     def allows(self, host: str, now: float) -> bool:
-        """Whether a password from there is looked at."""
+        """Whether the host may try a password now."""
         count, last = self._wrong.get(host, (0, now))
         return count < FREE_GUESSES or now >= last + APART_S
 
     def was_wrong(self, host: str, now: float) -> None:
-        """Remember one."""
+        """Record a wrong password."""
         count, last = self._wrong.pop(host, (0, now))
         self._wrong[host] = (count + 1 if now < last + REMEMBERED_S else 1, now)
         if len(self._wrong) > _HOSTS_MAX:
@@ -106,10 +106,10 @@ class Guesses:
 
 
 async def log_in(node: Node, request: HttpRequest, guesses: Guesses) -> Caller:
-    """Return who has sent a request. Raises `NoLogin`, `NotAllowed`, `NoLeader`."""
+    """Authenticate a request. Raises `NoLogin`, `NotAllowed` or `NoLeader`."""
     headers = dict(request.headers)
     if "origin" in headers:
-        # Any page could have the browser of this machine send it.
+        # Any web page could make a local browser send a trusted request.
         raise NotAllowed("requests of web pages are refused")
     if request.trust == "nobody":
         raise NoLogin(request.said)

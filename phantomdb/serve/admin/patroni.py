@@ -1,6 +1,6 @@
-"""Patroni 4's paths beside the health checks, which `rust_core/node/src/health` answers.
+"""Patroni 4's routes, except the health checks, which `rust_core/node/src/health` answers.
 
-An act is checked, then its audit row is committed, then it is done: no row, no act.
+An action is validated, then audited, then performed. It never runs without its audit row.
 """
 
 from collections.abc import Callable
@@ -14,14 +14,14 @@ from phantomdb.serve.admin.calls import Call, Response, Routes, taken
 from phantomdb.serve.admin.login import Power
 from phantomdb.serve.health import Health
 
-#: The last terms that `/history` tells of; anybody may ask for it.
+#: The most terms in `/history`, which needs no login.
 _HISTORY_MAX = 100
-#: The longest that a node may be told to wait for its sessions, in seconds.
+#: The longest grace period that a stop request may ask for.
 _GRACE_S_MAX = 3_600
 
 
 def cluster(health: Health) -> Response:
-    """Tell of members and groups; what Patroni leaves out where it is not so is left out."""
+    """Return members and groups, omitting unset keys as Patroni does."""
     told = asdict(health.cluster())
     for member in told["members"]:
         lag = "unknown" if member["lag"] is None else member["lag"]
@@ -125,7 +125,7 @@ async def _reinitialize(_call: Call) -> Response:
     raise NotSupported("reinitializing a node is not supported", hint=hint)
 
 
-#: What anybody is told, in every phase of a node.
+#: Routes that need no login, and work even while the node is starting.
 VIEWS: dict[str, Callable[[Health], Response]] = {
     "/cluster": cluster,
     "/metrics": lambda health: Response(200, *health.metrics()),

@@ -1,4 +1,4 @@
-"""Paths that Patroni does not have: decisions, audit rows and tokens."""
+"""The routes that Patroni lacks: decisions, audit rows and tokens."""
 
 import json
 import re
@@ -13,13 +13,13 @@ from phantomdb.core.rows import RowSpan, RowWrite
 from phantomdb.serve.admin.calls import Call, Response, Routes, taken
 from phantomdb.serve.admin.login import Power, digest, newest_role
 
-#: Entries of a journal where nothing is said.
+#: The default number of journal entries in a response.
 _PAGE = 50
-#: How long a token is good where nothing is said, and at most, in seconds.
+#: The default and maximum lifetime of a token.
 _TOKEN_S, _TOKEN_S_MAX = 30 * 86_400, 3_650 * 86_400
-#: Tokens that are good at one time: they are read at once.
+#: The most unexpired tokens, since all are read at once.
 _TOKENS_MAX = 1_000
-#: What is shown of one.
+#: The fields of a token that are listed.
 _SHOWN = ("id", "role", "expires")
 
 
