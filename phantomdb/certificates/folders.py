@@ -44,7 +44,9 @@ def write_client(folder: Path, signed: Signed, authority: bytes) -> None:
 def folder_of(directory: Path, kind: str, name: str) -> Path:
     """Return a node's or client's directory. Raises `UsageError` for an unusable name."""
     if "/" in name or name in (".", ".."):
-        raise UsageError(f"{name!r} is no name of a folder", hint="Say --into where it goes.")
+        raise UsageError(
+            f"{name!r} cannot be a directory name", hint="Choose a directory with --into."
+        )
     return directory / kind / name
 
 
@@ -54,7 +56,7 @@ def _read(path: Path) -> bytes:
     except OSError as error:
         raise Refused(
             f"{path} cannot be read: {error.strerror}",
-            hint="`phantomdb cert authority` makes an authority; --certs says where it is.",
+            hint="Create an authority with `phantomdb cert authority`, or point --certs at one.",
         ) from error
 
 
@@ -62,8 +64,8 @@ def _write(folder: Path, files: dict[str, bytes]) -> None:
     there = [folder / name for name in files if os.path.lexists(folder / name)]
     if there:
         raise Refused(
-            f"{there[0]} is there already",
-            hint="Nothing is overwritten: move it away, or choose another folder.",
+            f"{there[0]} already exists",
+            hint="Files are never overwritten. Move it away, or choose another directory.",
         )
     try:
         for made in [*reversed(folder.parents), folder]:

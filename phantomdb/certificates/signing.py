@@ -69,9 +69,9 @@ class Authority:
         except (ValueError, TypeError) as error:
             raise Refused(f"the authority cannot be read: {error}") from error
         if not isinstance(key, ec.EllipticCurvePrivateKey):
-            raise Refused("ca.key is not on an elliptic curve", hint=_OTHER_TOOLS)
+            raise Refused("ca.key is not an elliptic curve key", hint=_OTHER_TOOLS)
         if key.public_key() != certificate.public_key():
-            raise Refused("ca.key is not the key of ca.crt", hint="Look for the other file.")
+            raise Refused("ca.key is not the key of ca.crt", hint="Use a matching pair.")
         if len(certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)) != 1:
             raise Refused("ca.crt names no cluster: it has no organization", hint=_OTHER_TOOLS)
         try:
@@ -99,13 +99,13 @@ class Authority:
         """
         if not NodeSettings.is_name(name):
             raise UsageError(
-                f"{name!r} is no name of a node",
-                hint="It is what `phantomdb start --name` is given: letters, digits, . _ -",
+                f"{name!r} is not a valid node name",
+                hint="Use the name given to `phantomdb start --name`: letters, digits, . _ -",
             )
         if not hosts:
             raise UsageError(
-                "a node is reached somewhere",
-                hint="Name hosts and addresses: --host n1.example --host 10.0.0.1",
+                "a node certificate needs at least one --host",
+                hint="Name the node's hosts and addresses: --host n1.example --host 10.0.0.1",
             )
         usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
         return self._sign(name, usages, [_host(host) for host in hosts], now=now, days=days)
@@ -128,7 +128,7 @@ class Authority:
         last = self._certificate.not_valid_after_utc
         if end > last:
             raise Refused(
-                f"the authority ends on {last:%Y-%m-%d}, before the certificate would",
+                f"the authority expires on {last:%Y-%m-%d}, before the certificate would",
                 hint=f"Choose at most --days {max((last - now).days, 0)}, or a new authority.",
             )
         key = ec.generate_private_key(ec.SECP256R1())
@@ -154,7 +154,7 @@ def check_name(text: str, what: str) -> None:
     except UnicodeEncodeError as error:
         raise UsageError(f"the {what} {text!r} is not UTF-8") from error
     if not 0 < size <= NAME_MAX or "\0" in text:
-        raise UsageError(f"a {what} has a name of 1 to {NAME_MAX} bytes, not {size}")
+        raise UsageError(f"a {what} name must have 1 to {NAME_MAX} bytes, not {size}")
 
 
 def _host(text: str) -> x509.GeneralName:
@@ -163,7 +163,7 @@ def _host(text: str) -> x509.GeneralName:
     except ValueError:
         if _HOST.fullmatch(text) is None:
             raise UsageError(
-                f"{text!r} is neither the name of a host nor an address",
+                f"{text!r} is neither a host name nor an IP address",
                 hint="Give it without a port, as n1.example or 10.0.0.1.",
             ) from None
         return x509.DNSName(text)

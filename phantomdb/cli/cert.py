@@ -100,7 +100,7 @@ def node(*, name: str, hosts: tuple[str, ...], certs: Path, into: Path | None, d
     """
     with _answering() as output:
         if not NodeSettings.is_name(name):
-            raise UsageError(f"{name!r} is no name of a node: letters, digits, . _ -")
+            raise UsageError(f"{name!r} is not a valid node name: use letters, digits, . _ -")
         folder = into or folders.folder_of(certs, "nodes", name)
         own = Authority.read(folders.read_authority(certs))
         signed = own.sign_node(name, list(hosts), now=_now(), days=days)

@@ -60,7 +60,7 @@ class _Bytes(_ParamType):
         found = re.fullmatch(r"(\d+)\s*([a-zA-Z]*)", str(value).strip())
         unit = _UNITS.get(found[2].lower()) if found else None
         if found is None or unit is None:
-            self.fail(f"{value!r} is not a size, as 256MiB is", param, ctx)
+            self.fail(f"{value!r} is not a size such as 256MiB", param, ctx)
         size = int(found[1]) * unit
         if size < self._least:
             self.fail(f"{value} is less than {self._least >> 20} MiB", param, ctx)
@@ -98,7 +98,9 @@ class _Name(_ParamType):
         text = str(value)
         if not NodeSettings.is_name(text):
             what = f"1 to {NodeSettings.NAME_MAX} letters, digits, dots, underscores and hyphens"
-            self.fail(f"{text[: NodeSettings.NAME_MAX]!r} is no name: it is {what}", param, ctx)
+            self.fail(
+                f"{text[: NodeSettings.NAME_MAX]!r} is not a valid name: use {what}", param, ctx
+            )
         return text
 
 
@@ -142,9 +144,9 @@ def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tupl
     tags = {name: value or "true" for name, _, value in pairs}
     for name, value in tags.items():
         if not (NodeSettings.is_name(name) and NodeSettings.is_name(value)):
-            raise click.BadParameter("names and values are letters, digits, . _ -")
+            raise click.BadParameter("names and values may contain only letters, digits, . _ -")
         if name in ("nofailover", "noloadbalance") and value not in ("true", "false"):
-            raise click.BadParameter(f"{name} is true or false")
+            raise click.BadParameter(f"{name} must be true or false")
     return tuple(tags.items())
 
 

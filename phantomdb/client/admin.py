@@ -65,11 +65,11 @@ class Admin:
                 response = connection.getresponse()
                 return response.status, response.read(ANSWER_BYTES_MAX).decode(errors="replace")
             except (OSError, http.client.HTTPException) as error:
-                why = error if isinstance(error, OSError) else "what it says is no HTTP"
+                why = error if isinstance(error, OSError) else "the response is not HTTP"
                 message = f"{self.address} has not answered {method} {path}: {why}"
                 if method in ("GET", "HEAD", "OPTIONS"):
                     raise Unreachable(message) from error
-                hint = "`phantomdb audit` shows whether it was begun."
+                hint = "`phantomdb audit` shows whether the action started."
                 raise UnknownOutcome(message, hint=hint) from error
 
     def _connect(self) -> http.client.HTTPConnection:
@@ -94,10 +94,13 @@ class Admin:
         if not (self.token or self.user):
             return {}
         if self.certs is None and not ip_address(connection.sock.getpeername()[0]).is_loopback:
-            raise UsageError("no secret is sent unencrypted", hint="Name a ca.crt by --certs.")
+            raise UsageError(
+                "refusing to send a password or token without TLS",
+                hint="Pass --certs with the directory that has ca.crt.",
+            )
         if self.token:
             if not (self.token.isascii() and self.token.isprintable()):
-                raise UsageError("that is no token")
+                raise UsageError("the token contains invalid characters")
             return {"Authorization": f"Bearer {self.token}"}
         both = base64.b64encode(f"{self.user}:{self.password}".encode()).decode()
         return {"Authorization": f"Basic {both}"}
@@ -109,6 +112,8 @@ def _context(certs: Path) -> ssl.SSLContext:
         if (certs / "client.crt").exists():
             context.load_cert_chain(certs / "client.crt", certs / "client.key")
     except OSError as error:
-        hint = "--certs names a folder with ca.crt, and perhaps client.crt and client.key."
-        raise UsageError(f"{certs} will not do: {error.strerror or error}", hint=hint) from error
+        hint = "--certs needs a directory with ca.crt, and optionally client.crt and client.key."
+        raise UsageError(
+            f"cannot load certificates from {certs}: {error.strerror or error}", hint=hint
+        ) from error
     return context

@@ -143,7 +143,7 @@ class NodeProcess:
             ready = json.loads(line)
             told = Address.parse(ready["pg"])
         except (ValueError, TypeError, KeyError) as error:
-            raise self._failed(f"said {line[:200]!r} instead of being ready") from error
+            raise self._failed(f"printed {line[:200]!r} instead of the ready line") from error
         if told != self.pg:
             raise self._failed(f"listens on {told}, not on {self.pg}")
 

@@ -65,7 +65,7 @@ class Member:
         if self.state == "degraded" and self.disk_free is not None:
             return f"{self.name} is degraded: {self.disk_free >> 20} MiB of its disk are free"
         if self.state == "stalled":
-            return f"{self.name} is stalled: its disk does not answer"
+            return f"{self.name} is stalled: its disk is not responding"
         return f"{self.name} is {self.state}"
 
 
@@ -120,7 +120,7 @@ class ClusterView:
         for group in self.groups:
             if group.id == number:
                 return group
-        raise NoSuchGroup(f"the cluster tells of no group {number}")
+        raise NoSuchGroup(f"the cluster has no group {number}")
 
     def lag(self, node: str) -> int | None:
         """Return a node's largest lag in entries, or `None` if some group does not report it."""
@@ -158,8 +158,8 @@ def ask(address: Address, timeout_s: float) -> ClusterView:
         status, body = response.status, response.read(ANSWER_BYTES_MAX)
     except OSError as error:
         raise Unreachable(
-            f"nobody answers on {address}: {error.strerror or error}",
-            hint="--address is a node's admin address, as its ready line tells (--listen-admin).",
+            f"no response from {address}: {error.strerror or error}",
+            hint="--address must be a node's admin address (--listen-admin).",
         ) from error
     except http.client.HTTPException as error:
         raise _not_a_node(address, f"no HTTP ({type(error).__name__})") from error

@@ -45,7 +45,7 @@ class NotAMember(PhantomError, sqlstate="08004"):
 
 @dataclass(frozen=True, slots=True)
 class Self:
-    """This node's identity and advertised addresses."""
+    """The local node's identity and advertised addresses."""
 
     uuid: bytes
     name: str
@@ -89,7 +89,7 @@ def answer_as_member(form: Form, message: Message) -> Message:
         return form
     if isinstance(message, Form):
         return Formed(cluster_of(message).to_bytes(8, "big"), message == form)
-    raise MalformedMessage(f"{type(message).__name__} is no question of formation")
+    raise MalformedMessage(f"{type(message).__name__} is not a formation message")
 
 
 class Formation:

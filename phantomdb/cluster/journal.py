@@ -78,9 +78,9 @@ class Journal:
         values = [row.value for rows in found for row in rows]
         for before, value in pairwise(values):
             if (entry := json.loads(value))["previous"] != _digest(before):
-                raise Corrupted(f"what stands before entry {entry['id']} is not what was written")
+                raise Corrupted(f"the hash chain is broken before entry {entry['id']}")
         if heads and last == newest and values[-1:] != [heads[0].value]:
-            raise Corrupted(f"entry {newest} is not what was written")
+            raise Corrupted(f"the hash chain is broken at entry {newest}")
         return [json.loads(value) for value in values]
 
 

@@ -147,7 +147,7 @@ class Links:
             logger.info("peer %d is down: %s", event.peer, event.why)
             peer.change(None)
         else:
-            logger.debug("a link to peer %d has come to nothing: %s", event.peer, event.why)
+            logger.debug("a link to peer %d failed: %s", event.peer, event.why)
             peer.change(peer.up)
 
     def greeted(self, connection: int, hello: Hello, certified: str | None) -> None:
@@ -167,7 +167,7 @@ class Links:
         if refusal is not None:
             logger.warning("peer %d refused: %s: %s", hello.node, refusal.code, refusal.detail)
         elif not self._adopt(connection, hello, self._hello(hello.link, hello.stream)):
-            refusal = Refusal("NOT_MEMBER", "this stream is there already")
+            refusal = Refusal("NOT_MEMBER", "this stream is already connected")
         if refusal is not None:
             self._reactor.say_last(connection, messages.encode(refusal))
 
@@ -249,7 +249,7 @@ class Links:
                     # The peer supplies its identity, but the dialler names the link.
                     hello = replace(said, link=name, stream=stream)
                     if not self._adopt(answered.connection, hello, None):
-                        raise LinkRefused("another life of the peer has answered its other stream")
+                        raise LinkRefused("the peer restarted during the handshake")
                 while peer.up is None and name in self._arriving:
                     await peer.changed.wait()
         finally:
@@ -277,8 +277,8 @@ class Links:
     def _checked(self, answer: Message, peer: int, certified: str | None) -> Hello:
         if isinstance(answer, Refusal) and answer.code == "TAKEN":
             raise IdentityTaken(
-                f"node {peer} is linked with another process that is this node: {answer.detail}",
-                hint="Run one process of a directory; a copy of one is no new node.",
+                f"node {peer} is linked to another process with this identity: {answer.detail}",
+                hint="Run only one process per data directory. A copy is not a new node.",
             )
         if isinstance(answer, Refusal):
             raise LinkRefused(f"{answer.code}: {answer.detail}")
@@ -304,10 +304,10 @@ class Links:
             spoken = f"{messages.PROTOCOL_MIN} to {messages.PROTOCOL_MAX}"
             return Refusal("WRONG_VERSION", f"this node speaks protocol {spoken}")
         if hello.node not in self._peers:
-            return Refusal("NOT_MEMBER", f"node {hello.node} is no other member of this cluster")
+            return Refusal("NOT_MEMBER", f"node {hello.node} is not another member of this cluster")
         name, _ = node.members[hello.node]
         if certified not in (None, name):
-            why = f"{certified} has shown its certificate, and node {hello.node} is {name}"
+            why = f"the certificate is for {certified}, but node {hello.node} is {name}"
             return Refusal("NOT_MEMBER", why)
         taken = self._taken(hello.node, hello.incarnation, hello.life)
         return Refusal("TAKEN", taken) if taken else None

@@ -47,7 +47,7 @@ class Membership:
 
     @property
     def own(self) -> Member:
-        """This node."""
+        """The local node."""
         return self._members[self._node.id]
 
     @property

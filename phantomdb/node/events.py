@@ -72,11 +72,11 @@ class ListenerEvents:
                 self._listeners.tell(event)
             case Distrusted(address, dialled, why):
                 whence = "to" if dialled else "from"
-                logger.warning("a link %s %s has come to nothing: %s", whence, address, why)
+                logger.warning("a link %s %s failed: %s", whence, address, why)
             case ClientsGone():
                 self._stopping.clients_gone.set()
             case SlowTurn(ms, took):
-                logger.warning("a turn of the reactor took %d ms: %s", ms, took)
+                logger.warning("a reactor iteration took %d ms: %s", ms, took)
             case _:
                 raise AssertionError(f"{event} before there is a core")
 
@@ -136,13 +136,15 @@ class Events:
             case SlowStatementsLeftOut(count):
                 log_left_out(count)
             case SupportWithdrawn(peer):
-                logger.info("support_withdrawn from node %d: it does not ask any more", peer)
+                logger.info(
+                    "support_withdrawn from node %d: it has stopped renewing its lease", peer
+                )
             case LeaderLost(groups):
                 logger.info("leader_lost %s", list(groups))
             case NetworkChanged(network):
                 self._elections.network = network
                 logger.info(
-                    "the network is %s: the slowest that a member was started with", network
+                    "the network profile is %s: the slowest --network of any member", network
                 )
             case BecameLeader(group, term):
                 logger.info("became_leader %s", [group, term])

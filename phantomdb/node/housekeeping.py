@@ -35,19 +35,19 @@ class Housekeeper:
 
     async def announce(self) -> None:
         """Publish this node's addresses, retrying until that succeeds."""
-        await self.see_to("tell where this node's listeners are", self._membership.announce)
+        await self.see_to("publish this node's addresses", self._membership.announce)
 
     async def run(self) -> None:
         """Refresh the other members' addresses until cancelled."""
         while True:
-            await self._tried("learn where other nodes' listeners are", self._membership.learn)
+            await self._tried("read the other members' addresses", self._membership.learn)
             is_complete = self._membership.is_complete
             await trio.sleep(HOUSEKEEPING_S if is_complete else ACQUAINT_S)
 
     async def clear(self) -> None:
         """Drop orphaned temporary schemas until cancelled."""
         while True:
-            await self._tried("drop what sessions have left", self._orphaned_schemas.drop)
+            await self._tried("drop orphaned temporary schemas", self._orphaned_schemas.drop)
             with trio.move_on_after(HOUSEKEEPING_S):
                 await self._orphaned_schemas.wait()
 
@@ -73,5 +73,5 @@ class Housekeeper:
             self._trouble[what] = trouble
             return False
         if self._trouble.pop(what, None) is not None:
-            logger.info("could %s again", what)
+            logger.info("can %s again", what)
         return True

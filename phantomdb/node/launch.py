@@ -67,7 +67,7 @@ class Launcher:
 
     def reload(self) -> None:
         """Reload the certificates, which are all that can change while the node runs."""
-        logger.info("told to read again: certificates, and nothing else can change")
+        logger.info("reload requested: checking the certificates; other settings need a restart")
         self._certificates.renew(self._reactor)
 
     async def run(self, say_ready: Callable[[str], None]) -> None:
@@ -199,7 +199,7 @@ class Launcher:
         try:
             say_ready(json.dumps(ready))
         except OSError as error:
-            logger.warning("nobody could be told on stdout: %s", error.strerror)
+            logger.warning("cannot write the ready line: %s", error.strerror)
 
     async def _on_requests(self, asked: Callable[[], Awaitable[Request]]) -> None:
         """Handle SIGHUP and SIGUSR1 until cancelled."""
@@ -208,11 +208,11 @@ class Launcher:
                 self.reload()
             elif self._node is None:
                 missing = self._joining.missing if self._joining else {}
-                logger.info("told to report: not formed yet; missing %s", missing)
+                logger.info("status report: not formed yet; missing %s", missing)
             else:
                 groups = [asdict(group) for group in self._node.status()]
                 report = {"groups": groups, "counts": self._node.stats()}
-                logger.info("told to report: %s", json.dumps(report))
+                logger.info("status report: %s", json.dumps(report))
 
     async def _stop_on(
         self,
@@ -224,7 +224,7 @@ class Launcher:
             nursery.start_soon(self._hear_of_end, terminated)
             await self._stopping.begun.wait()
             nursery.cancel_scope.cancel()
-        logger.info("told to stop")
+        logger.info("shutdown requested")
         self._tell()
         links = self._parts.links if self._parts else None
         skip = partial(self._hear_of_end, terminated)

@@ -124,4 +124,4 @@ class Parts:
         await house.see_to(reading, self.configured.follow)
         nursery.start_soon(house.keep, reading, self.configured.follow)
         nursery.start_soon(house.keep, "switch over", self.switcher.look)
-        nursery.start_soon(house.keep, "write decisions down", self.event_history.write)
+        nursery.start_soon(house.keep, "record cluster events", self.event_history.write)

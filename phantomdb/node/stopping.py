@@ -125,10 +125,10 @@ async def _leave_all(node: Node, target: int) -> bool:
 
 
 async def _hand_over(node: Node, target: Callable[[], int]) -> None:
-    """Return once this node leads no group that another node could lead."""
+    """Return once this node leadership transfer is complete."""
     while await _leave_all(node, target()):
         await trio.sleep(LOOK_AGAIN_S)
-    logger.info("leads no group that another node could lead")
+    logger.info("leadership transfer is complete")
 
 
 async def _keep_handing_over(node: Node, target: Callable[[], int]) -> None:

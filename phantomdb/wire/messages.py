@@ -92,7 +92,7 @@ def _check_types(value: Message) -> None:
 
 def _check_texts(texts: Sequence[object]) -> None:
     if not all(isinstance(text, str) for text in texts):
-        raise TypeError("a name or an address is no text")
+        raise TypeError("a name or an address is not text")
     if any(len(str(text).encode()) > _TEXT_BYTES_MAX for text in texts):
         raise ValueError(f"a name or an address has more than {_TEXT_BYTES_MAX} bytes")
 
@@ -241,9 +241,9 @@ class GroupReport(Message):
         for group, term, commit, members in self.groups:
             numbers = [group, term, commit, *(number for pair in members for number in pair)]
             if not all(type(number) is int for number in numbers):
-                raise TypeError("a report of a group is numbers")
+                raise TypeError("a group report must contain only integers")
             if not all(0 <= number <= _NUMBER_MAX for number in numbers):
-                raise ValueError("a report of a group has numbers that no log reaches")
+                raise ValueError("a group report has a number out of range")
             led.append(LedGroup(group, term, commit, dict(members)))
         return led
 

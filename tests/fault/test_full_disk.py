@@ -119,7 +119,7 @@ def test_a_leader_with_a_full_disk_hands_over_and_writes_go_on(tmp_path: Path) -
         wait_caught_up(cluster, full)
         check(cluster, ledger)
         said = full.log.read_text()
-        assert said.index("the disk is full") < said.index("the disk has room again")
+        assert said.index("the disk is full") < said.index("the disk has free space again")
 
 
 @pytest.mark.slow

@@ -75,12 +75,12 @@ def test_a_node_whose_disk_hangs_is_not_ready_and_says_so(tmp_path: Path) -> Non
             assert leader_of(cluster, group, without=[leader]) in others
         with session(others[1]) as db:
             db.execute("INSERT INTO rows VALUES (4)")
-        wait_decided(seen_by, f"{leader.name} is stalled", "its disk does not answer")
+        wait_decided(seen_by, f"{leader.name} is stalled", "its disk is not responding")
         assert {status(leader, path) for path in ("/primary", "/replica", "/writable")} == {503}
 
         trouble.slow_syncs([leader.name], ms=0)
         wait_ready(leader)
-        said = "the disk answers again"
+        said = "the disk is responding again"
         wait_until(leader, "it says so", lambda: said in leader.log.read_text())
         with session(leader) as db:
             assert db.execute("SELECT count(*) FROM rows").fetchone() == (4,)
@@ -143,7 +143,7 @@ def test_a_node_whose_disk_hangs_ends_when_it_is_told_to(tmp_path: Path, nodes: 
         node = leader_of(cluster, ROWS_GROUP)
         hang(trouble, node)
         assert node.stop(STOP_S) == 7, "it ended by itself, and says what its disk did"
-        assert "the disk has not answered for" in node.log_tail()
+        assert "the disk has not responded for" in node.log_tail()
         trouble.slow_syncs([node.name], ms=0)
         node.start()
         node.wait_ready()

@@ -37,7 +37,7 @@ def started(nodes: Sequence[NodeProcess]) -> float:
 
 def clock_waits_s(node: NodeProcess) -> float:
     """Return how long the newest start has said that its clock waits at most."""
-    said = re.findall(r"the clock waits at most ([0-9.]+) s", node.log.read_text())
+    said = re.findall(r"the clock waits up to ([0-9.]+) s", node.log.read_text())
     return float(said[-1])
 
 

@@ -238,7 +238,7 @@ def test_certificates_are_read_again_when_they_change(tmp_path: Path) -> None:
             os.kill(node.pid, signal.SIGHUP)
             wait_until(node, "the new one is shown", lambda: _shown(node) != before)
             assert open_before.execute("SELECT 1").fetchone() == (1,), "it lives on"
-        assert "certificates are read again" in node.log.read_text()
+        assert "certificates reloaded" in node.log.read_text()
 
 
 def test_three_nodes_with_certificates_are_a_cluster(made: Made, tmp_path: Path) -> None:
@@ -304,7 +304,7 @@ def test_a_node_of_another_authority_joins_nobody(tmp_path: Path) -> None:
         another = "the certificate is of another authority"
         for node, other in [(n1, stranger), (stranger, n1)]:
             # Both ends say it of the connections of both, once a minute.
-            for said in [f"a link to {other.peer} has come to nothing: {another}", "a link from "]:
+            for said in [f"a link to {other.peer} failed: {another}", "a link from "]:
                 wait_until(node, said, partial(has_said, node, said))
                 assert node.log.read_text().count(said) < 3
         waited = f"{stranger.peer} (no handshake: {another})"

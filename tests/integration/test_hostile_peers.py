@@ -356,7 +356,7 @@ def test_a_copy_of_a_directory_is_not_served_beside_it(tmp_path: Path) -> None:
         try:
             # Both are in the same start of their lives; the first that the others met stays.
             assert twin.wait_stopped(END_S) == 3
-            assert "another process that is this node" in twin.log_tail()
+            assert "another process with this identity" in twin.log_tail()
             assert serves(list(cluster.nodes))
         finally:
             twin.stop()
@@ -379,7 +379,7 @@ def test_a_node_ends_when_a_copy_of_its_directory_has_begun_a_later_life(tmp_pat
             wait_until(twin, "it is linked", lambda: linked(others, twin))
             third.resume()
             assert third.wait_stopped(END_S) == 3
-            assert "another process that is this node" in third.log_tail()
+            assert "another process with this identity" in third.log_tail()
             assert serves([*others, twin])
         finally:
             assert twin.stop() == 0

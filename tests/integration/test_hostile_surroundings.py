@@ -85,7 +85,7 @@ def test_connections_do_not_take_the_descriptors_of_files(tmp_path: Path) -> Non
         with Frontend.connect(node.pg.port) as db:
             assert db.query("SELECT count(*) FROM t").values() == [("12",)]
         said = node.log.read_text()
-        assert said.count(f"{node.pg} has no room for more connections") == 1
+        assert said.count(f"{node.pg} is at its connection limit") == 1
         assert "Too many open files" not in said
 
 
@@ -180,7 +180,7 @@ def test_a_node_told_twice_stops_whatever_its_clients_do(tmp_path: Path) -> None
             busy.send(query("SELECT count(*) FROM wide a, wide b, wide c, wide d"))
             assert deaf.receive()[0] == "T"
             node.ask_to_stop()
-            wait_until(node, "it was told", lambda: "told to stop" in node.log.read_text())
+            wait_until(node, "it was told", lambda: "shutdown requested" in node.log.read_text())
             node.ask_to_stop()
             assert node.wait_stopped() == 0
 

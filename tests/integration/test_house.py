@@ -59,7 +59,7 @@ def test_a_signal_that_nobody_means_as_its_end_ends_no_node(node: NodeProcess, n
 
 
 @pytest.mark.parametrize(
-    ("name", "said"), [("SIGHUP", "told to read again"), ("SIGUSR1", '\\"log_bytes\\":')]
+    ("name", "said"), [("SIGHUP", "reload requested"), ("SIGUSR1", '\\"log_bytes\\":')]
 )
 def test_a_node_says_what_a_signal_has_made_it_do(node: NodeProcess, name: str, said: str) -> None:
     before = node.log.read_text().count(said)
@@ -151,5 +151,5 @@ def test_a_fresh_file_system_is_nobodys_yet(tmp_path: Path) -> None:
 def test_a_name_that_could_not_be_shown_is_usage(tmp_path: Path, name: str) -> None:
     code, said = refused(tmp_path / "data", "--name", name)
     assert code == 2
-    assert "is no name" in said
+    assert "is not a valid name" in said
     assert not (tmp_path / "data").exists()

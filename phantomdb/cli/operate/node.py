@@ -32,7 +32,7 @@ def show(api: Remote, *, name: str) -> None:
     cluster = api.cluster()
     rows = {member.name: _row(member, cluster) for member in cluster.members}
     if name not in rows:
-        raise Absent(f"{name} is no member", hint=f"There are {', '.join(rows)}.")
+        raise Absent(f"{name} is not a member", hint=f"The members are {', '.join(rows)}.")
     if api.as_json:
         api.show((), [rows[name]])
     else:

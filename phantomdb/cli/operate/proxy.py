@@ -35,6 +35,6 @@ def proxy() -> None:
 def haproxy(api: Remote, *, bind: str, ports: tuple[int, ...], lag: str) -> None:
     """Print a complete haproxy.cfg for the cluster's members."""
     if not re.fullmatch(r"[0-9]+([kMGT]?B|m?s)?", lag):
-        raise click.BadParameter(f"{lag!r} is no amount, as 10MB and 2s are", param_hint="--lag")
+        raise click.BadParameter(f"{lag!r} is not a lag such as 10MB or 2s", param_hint="--lag")
     fronts = Fronts(*(Address(bind, port) for port in ports))
     api.done(configuration(api.cluster().members, fronts, lag=lag).rstrip())

@@ -44,4 +44,4 @@ def stop(api: Remote, *, grace: int | None, is_now: bool, is_sure: bool) -> None
                 api.done(f"{name} has stopped")
                 return
         clock.sleep(_LOOK_S)
-    raise UnknownOutcome(f"{name} was told to stop, and has not yet", hint="See its log.")
+    raise UnknownOutcome(f"{name} was asked to stop, but is still running", hint="See its log.")

@@ -28,7 +28,10 @@ def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: 
     fit = [member for member in others if not against[member.name]]
     chosen = min(fit, key=lambda it: (it.lag, it.node), default=None)
     rest = [member.name for member in others if member is not chosen]
-    return Choice(chosen, {name: against[name] or "it is no further" for name in rest})
+    return Choice(
+        chosen,
+        {name: against[name] or "it has no less lag than the chosen member" for name in rest},
+    )
 
 
 def _objection(member: Seen, wanted: str, lag_bytes_max: int) -> str:
@@ -41,5 +44,5 @@ def _objection(member: Seen, wanted: str, lag_bytes_max: int) -> str:
     if member.lag is None or member.lag.ms > LAG_MS_MAX:
         return "it has not caught up"
     if member.lag.size_bytes > lag_bytes_max:
-        return f"it misses {member.lag.size_bytes} bytes"
+        return f"it lags by {member.lag.size_bytes} bytes"
     return ""

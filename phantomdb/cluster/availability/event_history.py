@@ -25,13 +25,13 @@ _WAITING_MAX = 256
 _RECENT = 16
 #: The explanation of each member state.
 _BECAUSE = {
-    "running": "it serves, and its disk is well",
+    "running": "it is serving, and its disk is healthy",
     "starting": "it was started",
-    "stopping": "it was told to stop",
-    "stopped": "it was told to stop",
+    "stopping": "it was asked to stop",
+    "stopped": "it was asked to stop",
     "unreachable": "its link broke: it has crashed, or is cut off",
-    "silent": "nothing comes of it: it is paused, or cut off",
-    "stalled": "its disk does not answer",
+    "silent": "it sends no reports: it is paused, or cut off",
+    "stalled": "its disk is not responding",
     "degraded": "its disk is full",
 }
 
@@ -39,10 +39,10 @@ _BECAUSE = {
 def why_elected(former: str, state: str, *, was_left: bool) -> str:
     """Explain an election from the former primary's state, and whether it stepped down."""
     if state not in ("running", "starting"):
-        return f"{former} is {state}: {_BECAUSE.get(state, 'it says so')}"
+        return f"{former} is {state}: {_BECAUSE.get(state, 'it reported this state')}"
     if was_left:
-        return f"{former} gave up by itself, as for a disk that is slow or full; its log says why"
-    return f"{former} was not heard for as long as its lease lasts: it was paused, or cut off"
+        return f"{former} stepped down, for example over a slow or full disk; its log says why"
+    return f"{former} was silent until its lease expired: it was paused, or cut off"
 
 
 class EventHistory:
@@ -67,7 +67,12 @@ class EventHistory:
             is_long = without_s > QUORUM_SUPPORTS * stats["support_ms"] / 1_000
             if is_long and self._leader and not self._is_lost:
                 self._is_lost = True
-                self._note("quorum", own.name, "has lost the quorum", "no majority elects a leader")
+                self._note(
+                    "quorum",
+                    own.name,
+                    "has lost the quorum",
+                    "no majority is available to elect a leader",
+                )
             return
         if self._is_lost:
             why = f"there is a leader after {without_s:.0f} s without one"
@@ -91,7 +96,7 @@ class EventHistory:
             # No primary was there to record the former primary's failure.
             is_news = member.state != before or (is_new and member.state != "running")
             if system.leader == own.node and is_news:
-                why = _BECAUSE.get(member.state, "it says so")
+                why = _BECAUSE.get(member.state, "it reported this state")
                 self._note("member", member.name, f"is {member.state}", why)
 
     def _note(self, kind: str, subject: str, what: str, why: str) -> None:

@@ -1,4 +1,4 @@
-"""This node's view of each member: its state, lag and tags.
+"""The local view of each member: its state, lag and tags.
 
 Each node measures itself and reports to the others, so their values are up to half a second old.
 """
@@ -98,7 +98,7 @@ class Roster:
 
     @property
     def own(self) -> Seen:
-        """This node."""
+        """The local node."""
         return self.member(self._node.id)
 
     def members(self) -> list[Seen]:

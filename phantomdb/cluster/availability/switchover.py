@@ -58,7 +58,7 @@ class Switcher:
         """Plan a switchover. An empty name matches any. Raises `NoSwitchover` or `NoLeader`."""
         system = self._node.group(SYSTEM_GROUP)
         if not system.leader:
-            hint = "A majority elects one by itself; fewer cannot be made to."
+            hint = "An election needs a majority of the nodes. Start the missing ones."
             raise NoLeader("the cluster has no leader", hint=hint)
         former = self._roster.member(system.leader)
         if leader not in ("", former.name):
@@ -69,10 +69,10 @@ class Switcher:
         if choice.chosen is not None:
             return Switchover(former, system.term, choice.chosen, choice.rejected)
         if candidate:
-            why = choice.rejected.get(candidate, "it is no member")
+            why = choice.rejected.get(candidate, "it is not a member")
             raise NoSwitchover(f"{candidate} cannot take over: {why}")
         hint = " ".join(f"{name}: {why}." for name, why in choice.rejected.items())
-        raise NoSwitchover("nobody can take over", hint=hint)
+        raise NoSwitchover("no member can take over", hint=hint)
 
     def _choose(self, former: int, wanted: str) -> Choice:
         most = self._configured.known.lag_bytes_max
@@ -113,7 +113,7 @@ class Switcher:
                 await trio.sleep(ASK_AGAIN_S)
             await node.barrier(SYSTEM_GROUP)
             return
-        hint = "`phantomdb ha list` shows who leads."
+        hint = "`phantomdb ha list` shows the current primary."
         raise UnknownOutcome(f"{target.name} has not taken over in time, and still may", hint=hint)
 
     def _check_unrivalled(self, plan: Switchover) -> None:
@@ -162,7 +162,7 @@ class Switcher:
         try:
             plan = self.plan(leader=due["from"], candidate=due.get("to", ""))
         except NoSwitchover as error:
-            what = f"the switchover of {due['at']} is dropped"
+            what = f"the switchover of {due['at']} was cancelled"
             entry = {"kind": "schedule", "subject": due["from"], "what": what, "why": error.message}
             await self._decisions.append(entry, [taken])
         else:

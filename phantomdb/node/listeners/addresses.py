@@ -29,7 +29,7 @@ def check_reachable(settings: NodeSettings) -> None:
         if not is_loopback(address.host) and settings.certs is None:
             raise UsageError(
                 f"{address} is not a loopback address",
-                hint="Others reach it: give --certs (see `phantomdb cert`), or --insecure.",
+                hint="Remote access needs --certs (see `phantomdb cert`), or --insecure.",
             )
 
 

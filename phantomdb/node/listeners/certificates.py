@@ -53,7 +53,7 @@ class Certificates:
         if own is not None and own.name != name:
             raise Refused(
                 f"this node was formed as {name}, and node.crt is the certificate of {own.name}",
-                hint=f"Make one for {name}.",
+                hint=f"Create a certificate for {name}.",
             )
 
     def renew(self, reactor: Reactor) -> None:
@@ -72,7 +72,7 @@ class Certificates:
             return
         self.security = made
         reactor.secure(made)
-        logger.info("certificates are read again: %s", self._shown())
+        logger.info("certificates reloaded: %s", self._shown())
 
     async def watch(self, reactor: Reactor) -> None:
         """Reload changed files and log periodic warnings, until cancelled."""
@@ -81,18 +81,18 @@ class Certificates:
             now = trio.current_time()
             if self._settings.is_insecure and now >= insecure_at:
                 insecure_at = now + SAY_INSECURE_S
-                logger.warning("this node is insecure: whoever reaches it is trusted")
+                logger.warning("this node is insecure: --insecure trusts every client")
             if self._settings.certs is not None:
                 self.renew(reactor)
             if self.security.left_s < EXPIRY_S and now >= expiry_at:
                 expiry_at = now + SAY_EXPIRY_S
-                logger.warning("the certificate ends soon: %s", self._shown())
+                logger.warning("the certificate expires soon: %s", self._shown())
             await trio.sleep(LOOK_S)
 
     def _say_unread(self, why: str) -> None:
         if why != self._said:
             self._said = why
-            logger.warning("certificates are kept as they were: %s", why)
+            logger.warning("cannot reload certificates, keeping the old ones: %s", why)
 
     def _read(self) -> Files | None:
         directory = self._settings.certs
@@ -104,7 +104,7 @@ class Certificates:
         except OSError as error:
             raise UsageError(
                 f"{error.filename} cannot be read: {error.strerror}",
-                hint="--certs names a folder with node.crt, node.key and ca.crt.",
+                hint="--certs needs a directory with node.crt, node.key and ca.crt.",
             ) from error
 
     def _made(self, files: Files | None) -> Security:
@@ -119,4 +119,4 @@ class Certificates:
         own = self.own
         assert own is not None, "nothing is shown where there is none"
         end = datetime.fromtimestamp(own.ends_s, UTC)
-        return f"node.crt of {own.name} is good until {end:%Y-%m-%d %H:%M} UTC"
+        return f"node.crt of {own.name} is valid until {end:%Y-%m-%d %H:%M} UTC"

@@ -75,7 +75,7 @@ class Listeners:
         """Log a listener's problem."""
         name = [*chain(*self.by_kind)][event.door].name
         if isinstance(event, DoorFull):
-            logger.warning("%s has no room for more connections: they wait", name)
+            logger.warning("%s is at its connection limit: new connections wait", name)
         else:
             logger.warning("%s: accept: %s", name, event.why)
 
@@ -100,6 +100,6 @@ def check_descriptors(descriptors: int) -> None:
     """Raise `UsageError` if the file descriptor limit is too low for a node."""
     if descriptors < Slots.DESCRIPTORS_MIN:
         raise UsageError(
-            f"this process may open {descriptors} files and connections",
-            hint=f"It takes {Slots.DESCRIPTORS_MIN} at least; see `ulimit -n`.",
+            f"this process may open only {descriptors} files and connections",
+            hint=f"A node needs at least {Slots.DESCRIPTORS_MIN}; see `ulimit -n`.",
         )

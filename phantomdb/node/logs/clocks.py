@@ -30,20 +30,22 @@ class ClockLog:
         if what == "starts":
             level = logging.INFO if ms <= USUAL_WAIT_MS else logging.WARNING
             logger.log(
-                level, "the clock waits at most %.1f s, for stamps before the start", ms / 1e3
+                level,
+                "the clock waits up to %.1f s to pass timestamps issued before the restart",
+                ms / 1e3,
             )
         elif what == "asks":
-            logger.info("the clock waits for a majority of the nodes: this one has no time yet")
+            logger.info("the clock waits for a majority of the nodes, to adopt their time")
         elif what == "waits":
             logger.warning(
-                "the clock is ahead of the other nodes' and waits %.1f s, until theirs has come as"
-                " far; meanwhile this node serves nothing",
+                "the clock is ahead of the other nodes' and waits %.1f s, until they catch up;"
+                " meanwhile this node serves nothing",
                 ms / 1e3,
             )
         elif what == "settled":
-            logger.info("the clock goes on after %.1f s", self._waited_s())
+            logger.info("the clock resumed after %.1f s", self._waited_s())
         else:
-            logger.info("the clock went %.1f s forward, to the other nodes' time", ms / 1e3)
+            logger.info("the clock jumped %.1f s forward, to the other nodes' time", ms / 1e3)
 
     def _waited_s(self) -> float:
         since, self._waits_since = self._waits_since, None

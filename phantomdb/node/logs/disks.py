@@ -27,13 +27,19 @@ class DiskLog:
         """Log that free space has crossed a threshold."""
         sizes = f"{disk.free} of {disk.total} bytes are free, {disk.reserve} are kept in reserve"
         if disk.room == "enough":
-            logger.info("the disk has room again: %s; writes are taken", sizes)
+            logger.info("the disk has free space again: %s; writes are accepted", sizes)
         elif disk.room == "short":
-            logger.warning("the disk is full: %s; reads go on, writes where others lead", sizes)
+            logger.warning(
+                "the disk is full: %s; reads continue, and writes need a majority with free space",
+                sizes,
+            )
         elif disk.room == "scarce":
-            logger.error("half of the disk's reserve is used: %s; it takes no deletes", sizes)
+            logger.error(
+                "half of the disk's reserve is used: %s; this node no longer counts for deletes",
+                sizes,
+            )
         else:
-            logger.error("the disk is almost used up: %s; nothing new is kept here", sizes)
+            logger.error("the disk is almost used up: %s; this node stores no new rows", sizes)
 
     async def run(self) -> None:
         """Check for stalls until cancelled."""
@@ -46,9 +52,9 @@ class DiskLog:
         waited_s = self._disks.stalled_s()
         if waited_s and not self._is_stalled:
             logger.error(
-                "the disk has not answered for %.1f s: this node is not ready, and others lead",
+                "the disk has not responded for %.1f s: this node is not ready, and others lead",
                 waited_s,
             )
         elif self._is_stalled and not waited_s:
-            logger.warning("the disk answers again")
+            logger.warning("the disk is responding again")
         self._is_stalled = bool(waited_s)

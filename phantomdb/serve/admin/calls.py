@@ -86,7 +86,7 @@ class Call:
             # The parser accepts lone surrogates and NaN, which could not be stored.
             json.dumps(found, ensure_ascii=False, allow_nan=False).encode()
         except ValueError as error:
-            raise UsageError("the body is no JSON") from error
+            raise UsageError("the body is not valid JSON") from error
         return members(found, "the body", names)
 
     async def audit(self, detail: Mapping[str, object], beside: Sequence[RowWrite] = ()) -> None:
@@ -109,11 +109,11 @@ class Call:
             said = datetime.fromisoformat(text)
             moment = said.astimezone(UTC)
         except (ValueError, OverflowError) as error:
-            raise UsageError(f"{text!r} is no time", hint=hint) from error
+            raise UsageError(f"{text!r} is not a valid time", hint=hint) from error
         if said.tzinfo is None:
             raise UsageError(f"{text} has no time zone", hint=hint)
         if moment <= self.services.node.now():
-            raise UsageError(f"{text} is past")
+            raise UsageError(f"{text} is in the past")
         return moment
 
 
@@ -124,11 +124,11 @@ Routes = dict[tuple[str, str], tuple[Power, Callable[[Call], Awaitable[Response]
 def members(value: object, what: str, names: Sequence[str]) -> dict[str, object]:
     """Return `value`. Raises `UsageError` unless it is a JSON object with only these keys."""
     if not isinstance(value, dict):
-        raise UsageError(f"{what} is no object")
+        raise UsageError(f"{what} must be a JSON object")
     for name in value:
         if name not in names:
-            hint = f"It takes {', '.join(names) or 'nothing'}."
-            raise UsageError(f'{what} has "{name}", which means nothing here', hint=hint)
+            hint = f"Allowed keys: {', '.join(names) or 'none'}."
+            raise UsageError(f'{what} has the unknown key "{name}"', hint=hint)
     return value
 
 
@@ -138,5 +138,5 @@ def taken(fields: Mapping[str, object], name: str, default: _T) -> _T:
     if value is None:
         return default
     if not isinstance(value, type(default)) or isinstance(value, bool) != isinstance(default, bool):
-        raise UsageError(f'"{name}" is no {type(default).__name__}')
+        raise UsageError(f'"{name}" must be of type {type(default).__name__}')
     return value

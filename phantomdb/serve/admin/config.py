@@ -39,7 +39,7 @@ async def _set(call: Call) -> Response:
     for name in ("ttl", "loop_wait"):
         if wanted.get(name, shown[name]) != shown[name]:
             hint = "Restart the nodes, one after another, with another --network."
-            raise UsageError(f"{name} follows from the network, and is {shown[name]}", hint=hint)
+            raise UsageError(f"{name} is determined by --network, and is {shown[name]}", hint=hint)
     new = replace(
         known,
         is_paused=taken(wanted, "pause", default=False),
@@ -47,7 +47,7 @@ async def _set(call: Call) -> Response:
         parameters=_parameters(wanted.get("postgresql", {})),
     )
     if new.lag_bytes_max < 0:
-        raise UsageError("maximum_lag_on_failover is 0 or more bytes")
+        raise UsageError("maximum_lag_on_failover must be 0 or more bytes")
     if replace(new, is_paused=known.is_paused) != known:
         call.caller.needs(Power.ADMIN)
     writes = [new.write(version)]
@@ -83,12 +83,12 @@ def _parameters(postgresql: object) -> dict[str, str]:
         members(postgresql, "postgresql", ["parameters"]), "parameters", {}
     )
     if len(sent) > _PARAMETERS_MAX:
-        raise UsageError(f"there are at most {_PARAMETERS_MAX} parameters")
+        raise UsageError(f"at most {_PARAMETERS_MAX} parameters are allowed")
     texts = {name: it if isinstance(it, str) else json.dumps(it) for name, it in sent.items()}
     for name, text in texts.items():
         is_plain = (name + text).isprintable() and len(name + text) <= _PARAMETER_CHARACTERS_MAX
         if name.lower().startswith(_OF_ONE) or not is_plain:
-            raise UsageError(f'parameter "{name}" cannot be set so for all sessions')
+            raise UsageError(f'parameter "{name}" cannot be set to this value for all sessions')
         try:
             check_setting(name, text)
         except PhantomError as error:

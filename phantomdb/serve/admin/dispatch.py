@@ -35,7 +35,7 @@ ROUTES: Routes = patroni.ROUTES | config.ROUTES | records.ROUTES
 PATIENCE_S = 30.0
 #: How often a request is retried after a write conflict.
 _REPEATS = 3
-_WITHOUT_QUORUM = "Logins and audit rows need a majority of the nodes. SIGTERM stops one without."
+_WITHOUT_QUORUM = "Logins and audit rows need a majority. Without one, stop a node with SIGTERM."
 #: The first matching class decides the status. Any other error is 503.
 _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
     (UsageError, 400),
@@ -67,7 +67,9 @@ class AdminApi:
         self._nursery.start_soon(self._serve, request)
 
     async def _serve(self, request: HttpRequest) -> None:
-        late = UnknownOutcome(f"no end after {PATIENCE_S:g} s", hint="See `phantomdb audit`.")
+        late = UnknownOutcome(
+            f"the request did not finish within {PATIENCE_S:g} s", hint="See `phantomdb audit`."
+        )
         response = _refusal(late)
         with trio.move_on_after(PATIENCE_S):
             try:

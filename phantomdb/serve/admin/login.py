@@ -72,7 +72,7 @@ class Caller:
     def needs(self, power: Power) -> None:
         """Raise `NotAllowed` unless the caller has at least this level."""
         if self.power < power:
-            raise NotAllowed(f'role "{self.role}" is no member of {power.role}')
+            raise NotAllowed(f'role "{self.role}" is not a member of {power.role}')
 
 
 def digest(token: str) -> str:
@@ -110,7 +110,7 @@ async def log_in(node: Node, request: HttpRequest, guesses: Guesses) -> Caller:
     headers = dict(request.headers)
     if "origin" in headers:
         # Any web page could make a local browser send a trusted request.
-        raise NotAllowed("requests of web pages are refused")
+        raise NotAllowed("requests from web pages are refused")
     if request.trust == "nobody":
         raise NoLogin(request.said)
     scheme, _, secret = headers.get("authorization", "").partition(" ")

@@ -45,7 +45,7 @@ async def _switchover(call: Call) -> Response:
         taken(body, "candidate", taken(body, "member", "")),
     )
     if not leader:
-        raise UsageError("a switchover names the leader that it is from")
+        raise UsageError("a switchover needs the key leader, naming the current primary")
     plan = call.services.switcher.plan(leader=leader, candidate=candidate)
     if not (at := taken(body, "scheduled_at", "")):
         return await _hand_over(call, plan, "switched")
@@ -53,7 +53,7 @@ async def _switchover(call: Call) -> Response:
     scheduled |= {"to": candidate} if candidate else {}
     known, version = await call.services.configured.read()
     if known.is_paused:
-        raise NoSwitchover("nothing is scheduled while the cluster is paused")
+        raise NoSwitchover("cannot schedule a switchover while the cluster is paused")
     await call.audit(scheduled, [replace(known, scheduled=scheduled).write(version)])
     await call.services.configured.read()
     return Response.saying("Switchover scheduled", 202)
@@ -71,7 +71,7 @@ async def _unschedule_switchover(call: Call) -> Response:
 async def _failover(call: Call) -> Response:
     body = call.body("leader", "candidate", "member")
     if not (candidate := taken(body, "candidate", taken(body, "member", ""))):
-        raise UsageError("a failover names its candidate")
+        raise UsageError("a failover needs the key candidate")
     plan = call.services.switcher.plan(leader=taken(body, "leader", ""), candidate=candidate)
     return await _hand_over(call, plan, "failed")
 
@@ -114,14 +114,14 @@ async def _stop(call: Call) -> Response:
     body = call.body("grace_s")
     grace_s = None if body.get("grace_s") is None else taken(body, "grace_s", 0)
     if not 0 <= (grace_s or 0) <= _GRACE_S_MAX:
-        raise UsageError(f"grace_s is 0 to {_GRACE_S_MAX}")
+        raise UsageError(f"grace_s must be from 0 to {_GRACE_S_MAX}")
     await call.audit(body)
     call.services.process.stop(grace_s=grace_s)
     return Response.saying("shutdown scheduled", 202)
 
 
 async def _reinitialize(_call: Call) -> Response:
-    hint = "Members are those that the cluster was formed with."
+    hint = "Members cannot be replaced after the cluster has formed."
     raise NotSupported("reinitializing a node is not supported", hint=hint)
 
 

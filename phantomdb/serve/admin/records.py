@@ -26,7 +26,7 @@ _SHOWN = ("id", "role", "expires")
 async def _journal(relation: int, call: Call) -> Response:
     asked = dict(parse_qsl(call.request.query))
     if not all(re.fullmatch(r"[1-9][0-9]{0,17}", number) for number in asked.values()):
-        raise UsageError("limit and upto are numbers from 1 on")
+        raise UsageError("limit and upto must be positive integers")
     count = min(int(asked.get("limit", _PAGE)), PAGE_MAX)
     upto = int(asked["upto"]) if "upto" in asked else None
     return Response.of(await Journal(call.services.node, relation).read(count, upto=upto))
@@ -49,14 +49,14 @@ async def _create_token(call: Call) -> Response:
     body, node = call.body("role", "seconds"), call.services.node
     name, seconds = taken(body, "role", ""), taken(body, "seconds", _TOKEN_S)
     if not 0 < seconds <= _TOKEN_S_MAX:
-        raise UsageError(f"a token is good for 1 to {_TOKEN_S_MAX} seconds")
+        raise UsageError(f"a token's lifetime must be 1 to {_TOKEN_S_MAX} seconds")
     role = await newest_role(node, name, "")
     if not role.oid:
         raise UsageError(f'there is no role "{name}" that may log in')
     there = await _tokens(call)
     expired = [it for it in there if datetime.fromisoformat(it["expires"]) <= node.now()]
     if len(there) - len(expired) >= _TOKENS_MAX:
-        raise Refused(f"there are {_TOKENS_MAX} tokens", hint="Revoke some.")
+        raise Refused(f"the limit of {_TOKENS_MAX} tokens is reached", hint="Revoke some.")
     secret = f"phantom_{call.services.random.randbytes(32).hex()}"
     expires = (node.now() + timedelta(seconds=seconds)).isoformat(timespec="milliseconds")
     shown = {"id": digest(secret)[:12], "role": name, "expires": expires}
@@ -69,7 +69,7 @@ async def _revoke_token(call: Call) -> Response:
     wanted = taken(call.body("id"), "id", "")
     found = [token for token in await _tokens(call) if token["id"] == wanted]
     if not found:
-        return Response.of({"error": "there is no token of that id"}, 404)
+        return Response.of({"error": "there is no token with that id"}, 404)
     await call.audit({"id": wanted}, [*map(_removal, found)])
     return Response.saying(f"token {wanted} is revoked")
 

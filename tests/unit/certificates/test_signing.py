@@ -81,7 +81,7 @@ def test_a_certificate_is_good_for_its_days_and_an_hour_before(authority: Author
 def test_nothing_outlives_the_authority(authority: Authority):
     later = NOW + timedelta(days=3_600)
     authority.sign_client("alice", now=later, days=50)
-    with pytest.raises(Refused, match="the authority ends on 2039-12-30") as caught:
+    with pytest.raises(Refused, match="the authority expires on 2039-12-30") as caught:
         authority.sign_client("alice", now=later, days=51)
     assert "--days 50" in caught.value.hint
 
@@ -131,14 +131,14 @@ def of_another_kind(
     "host", ["", "n1.example:5432", "10.0.0.1:5432", "a b", "-a", "*", "a.*.b", "ä.example", "a/b"]
 )
 def test_a_host_that_nobody_could_dial_is_refused(authority: Authority, host: str):
-    with pytest.raises(UsageError, match="neither the name of a host nor an address"):
+    with pytest.raises(UsageError, match="neither a host name nor an IP address"):
         authority.sign_node("n1", [host], now=NOW, days=1)
 
 
 def test_a_node_without_a_host_or_with_another_name_is_refused(authority: Authority):
-    with pytest.raises(UsageError, match="reached somewhere"):
+    with pytest.raises(UsageError, match="at least one --host"):
         authority.sign_node("n1", [], now=NOW, days=1)
-    with pytest.raises(UsageError, match="no name of a node"):
+    with pytest.raises(UsageError, match="not a valid node name"):
         authority.sign_node("n 1", ["a"], now=NOW, days=1)
 
 

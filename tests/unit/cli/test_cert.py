@@ -69,18 +69,18 @@ def test_nothing_is_overwritten(certs: Path):
         before = {path: path.read_bytes() for path in certs.rglob("*") if path.is_file()}
         told = run(*verb, "--certs", str(certs))
         assert told.exit_code == 3
-        assert "is there already" in told.output
+        assert "already exists" in told.output
         assert {path: path.read_bytes() for path in certs.rglob("*") if path.is_file()} == before
 
 
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["node", "n1", "--host", "a", "--certs", "nowhere"], 3, "cert authority` makes"),
+        (["node", "n1", "--host", "a", "--certs", "nowhere"], 3, "Create an authority"),
         (["client", "alice", "--certs", "nowhere"], 3, "cannot be read"),
-        (["node", "n 1", "--host", "a"], 2, "no name of a node"),
+        (["node", "n 1", "--host", "a"], 2, "not a valid node name"),
         (["node", "n1", "--host", "a:1"], 2, "without a port"),
-        (["node", "n1"], 2, "reached somewhere"),
+        (["node", "n1"], 2, "at least one --host"),
         (["client", "a/b"], 2, "--into"),
         (["client", ".."], 2, "--into"),
         (["client", ""], 2, "1 to 63 bytes"),

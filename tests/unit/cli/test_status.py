@@ -49,7 +49,7 @@ def test_nobody_there_is_refused_with_a_hint():
     [port] = free_ports(1, RealWorld.make().random)
     result = CliRunner().invoke(status, ["--address", f"127.0.0.1:{port}"])
     assert result.exit_code == 3
-    assert "nobody answers" in result.stderr
+    assert "no response" in result.stderr
     assert "--listen-admin" in result.stderr
     assert result.stdout == ""
 

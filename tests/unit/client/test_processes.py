@@ -96,7 +96,7 @@ def test_a_node_that_ends_before_it_is_ready_is_told_with_its_log(tmp_path: Path
 
 
 @pytest.mark.parametrize(
-    ("manner", "message"), [("babbling", "instead of being ready"), ("misplaced", "listens on")]
+    ("manner", "message"), [("babbling", "instead of the ready line"), ("misplaced", "listens on")]
 )
 def test_only_a_ready_line_makes_a_node_ready(tmp_path: Path, manner: str, message: str):
     with pytest.raises(NodeFailed, match=message), make_cluster(tmp_path, manner):

@@ -82,7 +82,7 @@ def test_an_answer_that_is_not_a_nodes_is_told_so(tmp_path: Path, answer: str):
 
 def test_nobody_there_is_told_with_a_hint():
     [port] = free_ports(1, RealWorld.make().random)
-    with pytest.raises(view.Unreachable, match="nobody answers") as caught:
+    with pytest.raises(view.Unreachable, match="no response") as caught:
         view.ask(Address("127.0.0.1", port), 5.0)
     assert "--listen-admin" in caught.value.hint
     assert not view.is_ready(Address("127.0.0.1", port), 5.0)

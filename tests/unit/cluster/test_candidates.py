@@ -27,8 +27,8 @@ def test_who_misses_least_is_chosen_and_each_other_has_a_reason() -> None:
     choice = choose(MEMBERS, 1, wanted="", lag_bytes_max=10)
     assert choice.chosen is MEMBERS[2]
     assert choice.rejected == {
-        "n2": "it is no further",
-        "n4": "it misses 11 bytes",
+        "n2": "it has no less lag than the chosen member",
+        "n4": "it lags by 11 bytes",
         "n5": "it has not caught up",
         "n6": "it is stalled",
         "n7": "it is tagged nofailover",

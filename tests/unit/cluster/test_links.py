@@ -193,7 +193,7 @@ def test_first_messages_that_are_no_hello_go_elsewhere_or_are_closed(fixture: Fi
 
 def test_a_certificate_is_that_of_the_member_who_shows_it(fixture: Fixture) -> None:
     answer = fixture.greet(hello(1), certified="n3")
-    assert answer == Refusal("NOT_MEMBER", "n3 has shown its certificate, and node 1 is n1")
+    assert answer == Refusal("NOT_MEMBER", "the certificate is for n3, but node 1 is n1")
     assert fixture.greet(hello(1), certified="n1") is None
     assert fixture.adopted() == [(2, 1, 0)]
 

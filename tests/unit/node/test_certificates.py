@@ -105,7 +105,7 @@ def test_files_are_read_again_when_they_change(
     certificates.renew(reactor)
     assert reactor.given == [certificates.security]
     assert certificates.security.left_s > 79 * 86_400
-    assert "are read again" in caplog.messages[-1]
+    assert "certificates reloaded" in caplog.messages[-1]
 
 
 def test_new_files_that_will_not_do_change_nothing_and_are_named_once(
@@ -151,5 +151,5 @@ async def test_what_is_to_be_said_is_said_again_and_again(
     with trio.move_on_after(2 * 86_400 - 1):
         await certificates.watch(reactor)
     insecure = [message for message in caplog.messages if "insecure" in message]
-    soon = [message for message in caplog.messages if "ends soon" in message]
+    soon = [message for message in caplog.messages if "expires soon" in message]
     assert (len(insecure), len(soon)) == (2 * 1_440, 2)

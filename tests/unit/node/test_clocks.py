@@ -23,13 +23,13 @@ async def test_the_log_says_what_a_node_waits_for_and_how_long(
     log.changed(ClockChanged("forward", 3_600_000))
     said = [f"{record.levelname}: {record.getMessage()}" for record in caplog.records]
     assert said[0] == (
-        "WARNING: the clock is ahead of the other nodes' and waits 8.0 s, until theirs has come as"
-        " far; meanwhile this node serves nothing"
+        "WARNING: the clock is ahead of the other nodes' and waits 8.0 s, until they catch"
+        " up; meanwhile this node serves nothing"
     )
     assert said[1:] == [
-        "INFO: the clock goes on after 8.1 s",
-        "WARNING: the clock waits at most 10.0 s, for stamps before the start",
-        "INFO: the clock waits at most 1.0 s, for stamps before the start",
-        "INFO: the clock waits for a majority of the nodes: this one has no time yet",
-        "INFO: the clock went 3600.0 s forward, to the other nodes' time",
+        "INFO: the clock resumed after 8.1 s",
+        "WARNING: the clock waits up to 10.0 s to pass timestamps issued before the restart",
+        "INFO: the clock waits up to 1.0 s to pass timestamps issued before the restart",
+        "INFO: the clock waits for a majority of the nodes, to adopt their time",
+        "INFO: the clock jumped 3600.0 s forward, to the other nodes' time",
     ]

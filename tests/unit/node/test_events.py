@@ -90,7 +90,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         "became_leader [1, 5]",
         "lost_leadership [2, 5, 'Asked']",
         "member_too_far_behind [2, 3, 9]",
-        "the clock went 1.0 s forward, to the other nodes' time",
+        "the clock jumped 1.0 s forward, to the other nodes' time",
     ]
     assert {record.name for record in caplog.records[:3]} == {"phantomdb.node.events"}
 
@@ -105,7 +105,7 @@ def test_nodes_that_do_not_believe_each_other_are_a_line(
     listeners(told).take(events.Distrusted("10.0.0.7:7400", dialled, "the certificate has expired"))
     [record] = caplog.records
     assert record.getMessage() == (
-        f"a link {whence} 10.0.0.7:7400 has come to nothing: the certificate has expired"
+        f"a link {whence} 10.0.0.7:7400 failed: the certificate has expired"
     )
 
 

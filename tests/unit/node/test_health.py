@@ -143,7 +143,7 @@ async def test_a_full_disk_degrades_its_node_and_is_told_of_the_others(
         told.changed(DiskChanged("enough", 9, 20, 5))
     begins, ends = (record.getMessage() for record in caplog.records)
     assert "4 of 20 bytes are free" in begins
-    assert "writes are taken" in ends
+    assert "writes are accepted" in ends
 
 
 async def test_a_disk_that_does_not_answer_makes_its_node_unfit_and_is_told_of_the_others(
@@ -156,8 +156,8 @@ async def test_a_disk_that_does_not_answer_makes_its_node_unfit_and_is_told_of_t
         told.disk_log.look()
         assert told.disks.is_fit() == (state != "stalled")
     assert [record.getMessage() for record in caplog.records] == [
-        "the disk has not answered for 1.5 s: this node is not ready, and others lead",
-        "the disk answers again",
+        "the disk has not responded for 1.5 s: this node is not ready, and others lead",
+        "the disk is responding again",
     ]
     told.disks.heard(2, DiskReport(is_short=True, free=3, total=20, reserve=5, pending_ms=1_001))
     assert [m.state for m in told.members()] == ["running", "stalled"]

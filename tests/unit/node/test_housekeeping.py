@@ -71,7 +71,7 @@ async def test_trouble_is_said_once_and_that_it_is_over(
         core.error = None
         await keep(house, 2)
     over = [record.getMessage() for record in caplog.records][1:]
-    assert [line.startswith("could ") for line in over] == [True]
+    assert [line.startswith("can ") for line in over] == [True]
 
 
 async def test_its_own_row_is_written_as_soon_as_that_is_possible(
