@@ -55,6 +55,11 @@ impl Reader {
         Self { engine, pinned, sight }
     }
 
+    /// Which versions it sees.
+    pub fn sight(&self) -> &Sight {
+        &self.sight
+    }
+
     /// The row of a key, waiting for the disk if need be.
     pub fn get(&self, key: &[u8]) -> Result<Option<Row>, phantom_base::Error> {
         let found = self.engine.get_at(&self.pinned.snapshot, Keyspace(DATA), key, &self.sight);

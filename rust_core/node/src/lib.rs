@@ -27,6 +27,7 @@
 /// 1024 answers to heartbeats that tell of a full disk which still takes what makes room
 /// 2048 word to a leader that a transaction has gone back to a savepoint
 /// 4096 tables with columns of `pg_lsn`; control messages of availability (`NodeReport`, `HandOver`)
+/// 8192 writers hold schema keys in SHARE mode, so that LOCK TABLE can keep them out
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -40,7 +41,8 @@ pub const FEATURES: u64 = 1
     | TERMS
     | REMOVALS
     | SAVEPOINTS
-    | LSNS;
+    | LSNS
+    | TABLE_LOCKS;
 
 /// The second of them.
 const SUMS: u64 = 2;
@@ -66,7 +68,10 @@ const REMOVALS: u64 = 1024;
 const SAVEPOINTS: u64 = 2048;
 /// The thirteenth.
 const LSNS: u64 = 4096;
+/// Feature bit: leaders make writers wait for LOCK TABLE in its SHARE and EXCLUSIVE modes.
+const TABLE_LOCKS: u64 = 8192;
 
+mod cache;
 mod catalog;
 pub mod claim;
 mod columns;
@@ -75,7 +80,6 @@ pub mod core;
 pub mod frame;
 pub mod gateway;
 pub mod health;
-mod kept;
 pub mod leader;
 pub mod link;
 pub mod replication;

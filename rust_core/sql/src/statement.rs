@@ -90,8 +90,42 @@ pub enum Body {
     Copy(Arc<Copy>),
     /// DECLARE of a cursor.
     Declare(Arc<Declare>),
+    /// LOCK TABLE.
+    Lock(LockTables),
     /// Works on the session alone.
     Utility(Utility),
+}
+
+/// Tables to lock until the end of the transaction.
+#[derive(Clone, Debug)]
+pub struct LockTables {
+    /// The tables, in the order in which they are locked.
+    pub tables: Vec<Arc<Table>>,
+    /// The mode of all locks.
+    pub mode: TableLockMode,
+    /// False for NOWAIT.
+    pub waits: bool,
+}
+
+/// PostgreSQL's table lock modes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TableLockMode {
+    /// ACCESS SHARE
+    AccessShare,
+    /// ROW SHARE
+    RowShare,
+    /// ROW EXCLUSIVE
+    RowExclusive,
+    /// SHARE UPDATE EXCLUSIVE
+    ShareUpdateExclusive,
+    /// SHARE
+    Share,
+    /// SHARE ROW EXCLUSIVE
+    ShareRowExclusive,
+    /// EXCLUSIVE
+    Exclusive,
+    /// ACCESS EXCLUSIVE
+    AccessExclusive,
 }
 
 /// A cursor: a query whose rows are asked for by name.
@@ -313,8 +347,6 @@ pub enum Utility {
     Close(Option<String>),
     /// The beginning, the end or a savepoint of a transaction block.
     Transaction(TransactionVerb),
-    /// LOCK TABLE: what takes the locks.
-    Lock(Vec<Step>),
     /// SET CONSTRAINTS.
     Constraints {
         /// Which, by their OIDs; `None` is ALL.
@@ -462,7 +494,7 @@ impl Prepared {
             Body::Query(planned) => planned.query.is_write(),
             Body::Schema(_) => true,
             Body::Copy(copy) => matches!(copy.with, CopyWith::Table { .. }),
-            Body::Empty | Body::Declare(_) | Body::Utility(_) => false,
+            Body::Empty | Body::Declare(_) | Body::Lock(_) | Body::Utility(_) => false,
         }
     }
 
@@ -472,6 +504,7 @@ impl Prepared {
         match &self.body {
             Body::Schema(change) => change.adds_rules() || change.takes_first(),
             Body::Query(planned) => planned.has_errands && locks_for_transaction(&planned.query),
+            Body::Lock(_) => true,
             _ => false,
         }
     }
@@ -509,6 +542,7 @@ impl Prepared {
                 planned.locks.first().map(|lock| format!("SELECT {}", lock.strength))
             }
             Body::Empty
+            | Body::Lock(_)
             | Body::Utility(_)
             | Body::Schema(SchemaChange::Namespace(NamespaceChange::Clear(_))) => None,
             Body::Schema(change) => Some(change.tag().to_owned()),
@@ -530,6 +564,7 @@ impl Prepared {
             Body::Schema(change) => change.tag().into(),
             Body::Copy(_) => format!("COPY {rows}"),
             Body::Declare(_) => "DECLARE CURSOR".into(),
+            Body::Lock(_) => "LOCK TABLE".into(),
             Body::Utility(utility) => utility.tag().into(),
         }
     }
@@ -570,7 +605,6 @@ impl Utility {
             Self::Close(None) => "CLOSE CURSOR ALL",
             Self::Close(Some(_)) => "CLOSE CURSOR",
             Self::Transaction(verb) => verb.tag(),
-            Self::Lock(_) => "LOCK TABLE",
             Self::Constraints { .. } => "SET CONSTRAINTS",
             Self::Maintain(tag) | Self::Vacuum { tag, .. } => tag,
         }

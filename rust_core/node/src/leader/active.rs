@@ -14,6 +14,8 @@ use super::sequences::{Aside, Calls};
 use super::steps::{Running, Stepped, StepsJob};
 use super::transactions::Scope;
 use super::transactions::locks::mode_of_write;
+use super::transactions::schema::SchemaLocks;
+use super::transactions::snapshots::StorageCheck;
 use super::work::{
     Advisory, AdvisoryAsk, Expected, Origin, Query, RowPut, RowSpan, Rows, SystemRows, Work,
 };
@@ -108,6 +110,8 @@ pub enum Job {
     Steps(Box<StepsJob>),
     /// A query of a newer catalog than this node has applied.
     OfNewer(Box<Query>),
+    /// A query that cannot start yet.
+    Blocked(Box<Query>, Blocker),
     /// A query that calls for values of sequences.
     WantsValues(Box<Query>, Calls),
     /// What sets them aside.
@@ -119,6 +123,15 @@ pub enum Job {
     Advisory(Advisory),
 }
 
+/// The reason why a query cannot start yet.
+#[derive(Clone)]
+pub enum Blocker {
+    /// The clock cannot issue row ids until the log has synced its next bound.
+    Clock,
+    /// Another transaction has locked the schema key of a table or sequence that the query needs.
+    Schema(Vec<u8>),
+}
+
 impl Job {
     /// What is to be done for some work; `None` if the gateway has to send its plan first.
     pub fn of(
@@ -126,6 +139,7 @@ impl Job {
         work: Work,
         catalog_version: u64,
         own: &Overlay,
+        locks: SchemaLocks<'_>,
     ) -> Result<Option<Job>, Error> {
         Ok(Some(match work {
             Work::ReadRows(spans) => Job::ReadRows(spans),
@@ -139,7 +153,7 @@ impl Job {
             Work::Query(query) if context.shared.lacks_catalog_of(&query, catalog_version, own) => {
                 Job::OfNewer(query)
             }
-            Work::Query(query) => return point::query_job(context, *query, own),
+            Work::Query(query) => return point::query_job(context, *query, own, locks),
         }))
     }
 
@@ -148,7 +162,11 @@ impl Job {
         match self {
             Self::Point(job) => job.takes_locks(),
             Self::WriteRows(_) | Self::Commit(_) | Self::SetAside(_) | Self::Advisory(_) => true,
-            Self::Steps(_) | Self::ReadRows(_) | Self::OfNewer(_) | Self::WantsValues(..) => false,
+            Self::Steps(_)
+            | Self::ReadRows(_)
+            | Self::OfNewer(_)
+            | Self::Blocked(..)
+            | Self::WantsValues(..) => false,
         }
     }
 
@@ -172,9 +190,11 @@ impl Job {
             Self::Advisory(Advisory { ask: AdvisoryAsk::Take { key, mode, .. }, .. }) => {
                 vec![(key.clone(), *mode)]
             }
-            Self::ReadRows(_) | Self::OfNewer(_) | Self::WantsValues(..) | Self::Advisory(_) => {
-                Vec::new()
-            }
+            Self::ReadRows(_)
+            | Self::OfNewer(_)
+            | Self::Blocked(..)
+            | Self::WantsValues(..)
+            | Self::Advisory(_) => Vec::new(),
         }
     }
 
@@ -213,6 +233,8 @@ pub enum Stage {
     New,
     /// For the catalog that its gateway knows.
     Catalog,
+    /// For a `Blocker` to go.
+    Blocked,
     /// For the first barrier of a new leader.
     Ready,
     /// For the barrier whose stamp is the snapshot of its transaction.
@@ -278,6 +300,7 @@ pub struct Fetch {
     pub(super) keys: Vec<Vec<u8>>,
     /// Intents that must not be over them, sorted.
     pub(super) open: Vec<Timestamp>,
+    pub(super) check: StorageCheck,
     pub(super) wanted: Wanted,
     pub(super) memory: Share,
 }
@@ -310,8 +333,8 @@ impl Task {
     /// Does a turn of it, on whatever thread.
     pub fn turn(self) -> Turn {
         Turn::Done(match self {
-            Self::Fetch(Fetch { view, keys, open, wanted, mut memory }) => {
-                match view.intents_over(&keys, &open) {
+            Self::Fetch(Fetch { view, keys, open, check, wanted, mut memory }) => {
+                match check.run(view.stored()).and_then(|()| view.intents_over(&keys, &open)) {
                     Ok(Some(at)) => Worked::Taken(at),
                     Err(error) => Worked::Fetched(Err(error)),
                     Ok(None) => {

@@ -8,11 +8,13 @@ use phantom_sql::bound::WhenTaken;
 use phantom_sql::execute::{StoredRow, concurrent_update};
 use phantom_types::Share;
 
-use super::active::{Fetch, Job, Stage, Task, Worked};
+use super::active::{Blocker, Fetch, Job, Stage, Task, Worked};
 use super::rows::{self, Wanted};
 use super::shared::stale_schema;
 use super::transactions::advisory::lost_advisory_locks;
 use super::transactions::locks::not_available;
+use super::transactions::schema::WRITER;
+use super::transactions::snapshots::StorageCheck;
 use super::turns::cancelled;
 use super::work::Level;
 use super::{Context, Effect, GroupLeader, Refusal, RequestId, point};
@@ -39,6 +41,10 @@ impl GroupLeader {
             Job::OfNewer(_) => {
                 self.get(request).stage = Stage::Catalog;
                 context.effects.push_back(Effect::Catalog(group, request));
+            }
+            Job::Blocked(_, blocker) => {
+                let blocker = blocker.clone();
+                self.block(context, request, blocker);
             }
             Job::WantsValues(..) => self.draw_values(context, request),
             // Its transaction sees what was committed before it had the lock.
@@ -86,17 +92,54 @@ impl GroupLeader {
         }
     }
 
-    pub(super) fn catalog_is_new(
+    /// Parks a request until a blocker has gone.
+    pub(super) fn block(&mut self, context: &mut Context<'_>, request: RequestId, on: Blocker) {
+        if self.term.is_none() || self.has_lost_its_transaction(request) {
+            return self.outlived(context, request);
+        }
+        self.get(request).stage = Stage::Blocked;
+        match on {
+            Blocker::Clock => {
+                self.unstamped.push(request);
+                context.shared.awaits_stamps = true;
+            }
+            Blocker::Schema(key) => {
+                self.accompany(request);
+                let owner = self.get(request).scope.owner;
+                match self.admissions.lock(request, owner, vec![(key, WRITER)]) {
+                    Asked::Held => self.freed.push_back(request),
+                    Asked::Waits => self.begin_to_wait(context, request),
+                    Asked::Deadlock => self.fail(context, request, deadlock()),
+                }
+            }
+        }
+    }
+
+    /// Resumes a request whose blocker has gone.
+    pub(super) fn unblocked(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let active = self.get(request);
+        active.waits_until = None;
+        match active.job {
+            Job::Steps(_) => self.draw_values(context, request),
+            _ => self.start_query(context, request, Ok(())),
+        }
+    }
+
+    /// Starts a query that has waited for the catalog or a blocker, unless the wait has failed.
+    pub(super) fn start_query(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         result: Result<(), Error>,
     ) {
         let active = self.get(request);
-        let (origin, own) = (active.origin, Arc::clone(&active.overlay));
+        let (origin, own, owner) = (active.origin, Arc::clone(&active.overlay), active.scope.owner);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
-        let Job::OfNewer(query) = job else { unreachable!("only such a request waits for it") };
-        match result.and_then(|()| point::query_job(context, *query, &own)) {
+        let (Job::OfNewer(query) | Job::Blocked(query, _)) = job else {
+            unreachable!("only such a request waits to start")
+        };
+        let locks = self.schema_locks_for(owner);
+        match result.and_then(|()| point::query_job(context, *query, &own, locks)) {
             Ok(Some(job)) => {
                 self.get(request).job = job;
                 self.begin(context, request);
@@ -143,6 +186,7 @@ impl GroupLeader {
                 let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
                 let at = snapshot.unwrap_or(stamp);
                 self.note_reads(request, &reads);
+                let reads = self.with_schema_changes(request, reads);
                 if self.admissions.read(request, &reads, at) {
                     self.read(context, request, at, term, Some(reads));
                 } else {
@@ -193,6 +237,7 @@ impl GroupLeader {
             return;
         };
         let reader = Reader::new(Arc::clone(&context.shared.engine), reading);
+        let check = self.storage_check(context.shared, request, &reader);
         let active = self.get(request);
         let view = View::new(reader.clone(), &active.overlay);
         match &active.job {
@@ -201,15 +246,19 @@ impl GroupLeader {
                     Some(Reads::Keys(keys)) => keys,
                     _ => job.full_keys(),
                 };
-                self.fetch(context, request, &view, keys, Vec::new());
+                self.fetch(context, request, &view, keys, (Vec::new(), check));
             }
-            Job::Steps(_) => self.start_steps(context, request, view, stamp),
+            Job::Steps(_) => self.start_steps(context, request, (view, check), stamp),
             Job::ReadRows(spans) => {
                 let task = Task::Scan(reader, spans.clone());
                 self.give(context, request, task);
             }
             Job::WriteRows(_) | Job::Commit(_) => unreachable!("writes of rows take latches first"),
-            Job::OfNewer(_) | Job::WantsValues(..) | Job::SetAside(_) | Job::Advisory(_) => {
+            Job::OfNewer(_)
+            | Job::Blocked(..)
+            | Job::WantsValues(..)
+            | Job::SetAside(_)
+            | Job::Advisory(_) => {
                 unreachable!("it reads nothing")
             }
         }
@@ -274,35 +323,35 @@ impl GroupLeader {
         let (sight, open) = context.shared.horizon.newest(self.group, &intents);
         let open = if open.is_empty() { open } else { self.of_others(request, open) };
         let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
+        let mut check = StorageCheck::default();
         let active = self.get(request);
-        if let Job::Point(job) = &active.job {
-            let snapshot = active.scope.read_ts.filter(|_| !job.is_insert());
-            let is_serializable = active.scope.level == Level::Serializable;
-            if is_serializable {
+        // An INSERT looks at the newest rows; its reads are noted once it is evaluated.
+        if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
+            let has_snapshot = active.scope.has_snapshot();
+            if active.scope.level == Level::Serializable {
                 self.note_reads(request, &Reads::Keys(keys.clone()));
             }
-            let (horizon, group) = (&context.shared.horizon, self.group);
-            if let Some(reading) = snapshot.and_then(|at| horizon.read(group, at, &intents)) {
-                let newest = view;
-                view = View::new(Reader::new(Arc::clone(&context.shared.engine), reading), &own);
-                if is_changed(&newest, &view, &keys) {
+            if has_snapshot && let Some(snapshot) = self.snapshot_view(context, request) {
+                if is_changed(&view, &snapshot, &keys) {
                     self.fail(context, request, concurrent_update());
                     return;
                 }
+                check = self.storage_check(context.shared, request, snapshot.stored());
+                view = snapshot;
             }
         }
-        self.fetch(context, request, &view, keys, open);
+        self.fetch(context, request, &view, keys, (open, check));
     }
 
     /// Looks keys up, on this thread if memory has them all, else on a worker. Those of `open` are intents
     /// that must not be over them.
-    fn fetch(
+    pub(super) fn fetch(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         view: &View,
         keys: Vec<Vec<u8>>,
-        open: Vec<Timestamp>,
+        (open, check): (Vec<Timestamp>, StorageCheck),
     ) {
         let wanted = match &self.get(request).job {
             Job::Point(_) | Job::WriteRows(_) | Job::SetAside(_) => {
@@ -310,13 +359,13 @@ impl GroupLeader {
             }
             _ => Wanted::Versions,
         };
-        let cached =
-            if open.is_empty() { rows::fetch_cached(view, &keys, wanted) } else { Ok(None) };
+        let needs_worker = !open.is_empty() || !check.is_empty();
+        let cached = if needs_worker { Ok(None) } else { rows::fetch_cached(view, &keys, wanted) };
         match cached {
             Ok(Some(found)) => self.fetched(context, request, Ok((found, Share::default()))),
             Ok(None) => {
                 let memory = context.shared.memory.share();
-                let fetch = Fetch { view: view.clone(), keys, open, wanted, memory };
+                let fetch = Fetch { view: view.clone(), keys, open, check, wanted, memory };
                 self.give(context, request, Task::Fetch(fetch));
             }
             Err(error) => self.fetched(context, request, Err(error)),
@@ -341,7 +390,11 @@ impl GroupLeader {
             Job::WriteRows(_) => self.rows_checked(context, request, &found),
             Job::Commit(_) => self.commit_checked(context, request, &found),
             Job::SetAside(_) => self.set_aside(context, request, &found),
-            Job::ReadRows(_) | Job::OfNewer(_) | Job::WantsValues(..) | Job::Advisory(_) => {
+            Job::ReadRows(_)
+            | Job::OfNewer(_)
+            | Job::Blocked(..)
+            | Job::WantsValues(..)
+            | Job::Advisory(_) => {
                 unreachable!("it looks no rows up by key")
             }
         }

@@ -69,6 +69,7 @@ use transactions::commits::Ended;
 use transactions::intents::GivenUp;
 use transactions::locks::lost_locks;
 pub use transactions::outcomes::expired as expired_outcomes;
+pub use transactions::schema::schema_key;
 use transactions::{OWNERS, Recent, Scope, Transaction};
 pub use turns::cancelled;
 use work::{ANY_TERM, Finish, Fragment, Kept, Level, Origin, Reply, Work};
@@ -177,7 +178,7 @@ impl GroupLeader {
             Input::Open(request, stamp, term) => self.opened(context, request, stamp, term),
             Input::Ended(request, outcome) => self.proposal_ended(context, request, outcome),
             Input::Refused(request, refusal) => self.refused(context, request, refusal),
-            Input::CatalogIsNew(request, result) => self.catalog_is_new(context, request, result),
+            Input::CatalogIsNew(request, result) => self.start_query(context, request, result),
             Input::Worked(request, worked) => self.worked(context, request, worked),
         }
         self.go_on(context);
@@ -218,8 +219,11 @@ impl GroupLeader {
         let mut statement = context.shared.memory.share();
         let has_come = known.is_none() && !context.shared.is_here(origin.gateway);
         let copied = if has_come { overlay.size_bytes() } else { 0 };
+        let request = context.shared.next_request();
+        let owner = request | OWNERS;
+        let locks = self.schema_locks_of(txn, owner);
         let job = match statement.resize(work.copied_bytes() + copied) {
-            Ok(()) => Job::of(context, work, catalog_version, &overlay),
+            Ok(()) => Job::of(context, work, catalog_version, &overlay, locks),
             Err(error) => Err(error),
         };
         let job = match job {
@@ -227,10 +231,8 @@ impl GroupLeader {
             Ok(None) => return context.reply(origin, Reply::NeedPlan),
             Err(error) => return context.reply(origin, Reply::Failed(error)),
         };
-        let request = context.shared.next_request();
         let commits = matches!(job, Job::Commit(_));
         let committed = if commits { self.take_intents(txn, &intents) } else { Vec::new() };
-        let owner = request | OWNERS;
         let scope = Scope {
             txn,
             owner,
@@ -387,6 +389,7 @@ impl GroupLeader {
                 Stage::Latches => self.latched(context, next),
                 Stage::Intents(at) => self.has_waited(context, next, at),
                 Stage::InFlight(stamp, term) => self.read(context, next, stamp, term, None),
+                Stage::Blocked => self.unblocked(context, next),
                 Stage::Values => self.draw_values(context, next),
                 _ => {}
             }

@@ -7,7 +7,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NodeId, Result, Timestamp, sqlstate};
-use phantom_mvcc::{Mode, Overlay};
+use phantom_mvcc::{Mode, Overlay, Reads};
 use phantom_sql::bound::{Command, Insert, RowLock};
 use phantom_sql::catalog::Table;
 use phantom_sql::execute::{RowWrite, Seen, StoredRow, concurrent_update};
@@ -15,14 +15,16 @@ use phantom_sql::point::{PointPlan, Touched};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, Dictionary, Draws, EvalContext, Meter, NO_TYPMOD, format};
 
-use super::active::{Answer, Job, Stage, Task};
+use super::active::{Answer, Blocker, Job, Stage, Task};
 use super::rows::rows_for;
-use super::sequences::Calls;
+use super::sequences::{Calls, see_sequences};
 use super::shared::stale_schema;
 use super::steps::StepsJob;
 use super::storage::{relation_of, whole_key};
 use super::transactions::locks::{mode_of, mode_of_write};
-use super::work::{Call, Query};
+use super::transactions::schema::{SchemaLocks, schema_key};
+use super::transactions::snapshots::StorageCheck;
+use super::work::{Call, Level, Query};
 use super::{Context, ENTRY_BYTES_MAX, GroupLeader, RequestId};
 
 /// A point plan with its values and what it touches.
@@ -40,6 +42,12 @@ pub struct PointJob {
     effort: Effort,
     /// Whether it has locked rows as if they were in its way, for others have locked them.
     expects_rows: bool,
+    /// For an INSERT with a snapshot: whether a row newer than the snapshot has one of its keys.
+    meets_newer_row: bool,
+    /// For the same: the whole keys of parents that do not exist.
+    missing_parents: Vec<Vec<u8>>,
+    /// Its foreign key violation, while the missing parents are looked up in the snapshot.
+    violation: Option<Error>,
 }
 
 /// How much a point plan is for the node's thread.
@@ -175,6 +183,7 @@ pub(super) fn query_job(
     context: &mut Context<'_>,
     query: Query,
     own: &Overlay,
+    locks: SchemaLocks<'_>,
 ) -> Result<Option<Job>> {
     let Query { mut is_point, call, eval, defers } = query;
     // What a point plan writes goes into one entry, and is not much more than the call.
@@ -192,11 +201,21 @@ pub(super) fn query_job(
         Arc::make_mut(&mut eval.format).names = names;
     }
     let Some(planned) = context.shared.planned(&call, own, database)? else { return Ok(None) };
-    if !planned.sequences.is_empty() {
-        let catalog = context.shared.catalog.seen_by(own, database)?;
-        for table in planned.sequences.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid)) {
-            context.shared.sequences.see(table);
+    // A statement that scans locks its rows afterwards, but must see the rows of whoever holds its table.
+    let scans_first = !is_point && planned.takes_locks();
+    let closed = planned.tables.iter().find(|table| scans_first && locks.is_closed(table));
+    let blocker = match closed {
+        Some(table) => Some(Blocker::Schema(schema_key(table))),
+        None => see_sequences(context.shared, &planned, (own, database), locks)?,
+    };
+    let hidden_keys = match blocker.map_or_else(|| hidden_keys(context, &planned), Err) {
+        Ok(keys) => keys,
+        Err(blocker) => {
+            let query = Query { is_point, call, eval, defers };
+            return Ok(Some(Job::Blocked(Box::new(query), blocker)));
         }
+    };
+    if !planned.sequences.is_empty() {
         let calls = planned.sequences.iter().map(|(of, count)| (*of, u64::from(*count)));
         let calls: Calls = calls.collect();
         let Some(is_enough) = context.shared.sequences.draw(&calls, &eval.draws) else {
@@ -210,7 +229,6 @@ pub(super) fn query_job(
         Call::Local { parameters, .. } => (parameters, true),
         Call::Remote { parameters, .. } => (read_parameters(&planned, &parameters)?.into(), false),
     };
-    let hidden_keys = hidden_keys(context, &planned)?;
     if !is_point {
         let job = StepsJob::new(planned, parameters, eval, hidden_keys, (is_local, defers));
         return Ok(Some(Job::Steps(Box::new(job))));
@@ -230,6 +248,9 @@ pub(super) fn query_job(
         defers,
         effort: Effort::Little,
         expects_rows: false,
+        meets_newer_row: false,
+        missing_parents: Vec::new(),
+        violation: None,
     };
     let touched = job.find_keys();
     if job.eval.meter.ran_out() {
@@ -241,14 +262,17 @@ pub(super) fn query_job(
 }
 
 /// Row ids for an INSERT into a table without a key: this node and its clock.
-fn hidden_keys(context: &mut Context<'_>, planned: &Planned) -> Result<Vec<[u8; 12]>> {
+fn hidden_keys(
+    context: &mut Context<'_>,
+    planned: &Planned,
+) -> std::result::Result<Vec<[u8; 12]>, Blocker> {
     let Command::Insert(insert) = &planned.query.command else { return Ok(Vec::new()) };
     if planned.tables.first().is_none_or(|table| !table.primary_key.is_empty()) {
         return Ok(Vec::new());
     }
     let mut keys = Vec::with_capacity(insert.rows.len());
     for _ in &insert.rows {
-        let stamp = context.replica.tick().ok_or_else(slow_disk)?;
+        let stamp = context.replica.tick().ok_or(Blocker::Clock)?;
         keys.push(hidden_key(context.shared.node(), stamp));
     }
     Ok(keys)
@@ -355,6 +379,12 @@ impl GroupLeader {
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
+        if let Some(violation) = self.point_job(request).violation.take() {
+            // A parent that the snapshot has was deleted by a concurrent transaction.
+            let was_there = found.iter().any(Option::is_some);
+            let error = if was_there { concurrent_update() } else { violation };
+            return self.prove(context, request, true, Err(error));
+        }
         if self.wants_more(request, found) {
             // Others may have found the same: nobody waits for who waits for him.
             self.release(request);
@@ -366,6 +396,7 @@ impl GroupLeader {
             self.fail(context, request, concurrent_update());
             return;
         }
+        self.note_obstacles(request, found);
         let job = self.point_job(request);
         if job.effort == Effort::Little {
             job.eval.meter = Meter::brief();
@@ -383,6 +414,35 @@ impl GroupLeader {
         }
         let task = Task::Evaluate(self.point_for_worker(context, request), found.to_vec());
         self.give(context, request, task);
+    }
+
+    /// Remembers the rows that may make an INSERT with a snapshot violate a constraint.
+    fn note_obstacles(&mut self, request: RequestId, found: &[Option<StoredRow>]) {
+        if !self.get(request).scope.has_snapshot() || !self.point_job(request).is_insert() {
+            return;
+        }
+        let (mut taken, mut missing) = (Vec::new(), Vec::new());
+        for ((key, mode), row) in self.point_job(request).latched_keys().into_iter().zip(found) {
+            match (mode, row) {
+                (Mode::KeyShare, None) => missing.push(key),
+                (Mode::Update, Some(row)) => taken.push(row),
+                _ => {}
+            }
+        }
+        let meets_newer_row = self.is_beyond_snapshot(request, taken.into_iter());
+        let job = self.point_job(request);
+        (job.meets_newer_row, job.missing_parents) = (meets_newer_row, missing);
+    }
+
+    /// Notes the keys of a serializable INSERT as read. This follows its evaluation: a duplicate key is a
+    /// serialization failure only if earlier statements have read something that has changed.
+    fn note_inserted_keys(&mut self, request: RequestId) {
+        let is_serializable = self.get(request).scope.level == Level::Serializable;
+        let job = self.point_job(request);
+        if is_serializable && job.is_insert() {
+            let reads = Reads::Keys(job.full_keys());
+            self.note_reads(request, &reads);
+        }
     }
 
     /// Holds the rows that a worker evaluates.
@@ -410,6 +470,11 @@ impl GroupLeader {
         let job = self.point_job(request);
         let (takes_locks, made) = (job.takes_locks(), job.size_bytes());
         let planned = job.planned.clone();
+        let evaluated = match evaluated {
+            Err(error) if job.meets_newer_row => Err(self.conflict_or(request, error)),
+            evaluated => evaluated,
+        };
+        self.note_inserted_keys(request);
         let active = self.get(request);
         active.found.release();
         // What a read returns is on its way at once.
@@ -426,9 +491,25 @@ impl GroupLeader {
             _ if takes_locks && !self.has_its_schema(context.shared, request) => {
                 Err(stale_schema())
             }
+            Err(error) if error.sqlstate == sqlstate::FOREIGN_KEY_VIOLATION => {
+                return self.parent_is_missing(context, request, error);
+            }
             evaluated => evaluated.map(|evaluated| evaluated.answer),
         };
         self.prove(context, request, takes_locks, result);
+    }
+
+    /// Reports a foreign key violation, after looking whether the transaction's snapshot still has the parent.
+    fn parent_is_missing(&mut self, context: &mut Context<'_>, request: RequestId, error: Error) {
+        let missing = std::mem::take(&mut self.point_job(request).missing_parents);
+        match self.snapshot_view(context, request) {
+            Some(snapshot) if !missing.is_empty() => {
+                self.point_job(request).violation = Some(error);
+                let unchecked = (Vec::new(), StorageCheck::default());
+                self.fetch(context, request, &snapshot, missing, unchecked);
+            }
+            _ => self.prove(context, request, true, Err(error)),
+        }
     }
 
     /// Answers a read at once; of what took locks and wrote nothing, first proves that this node led
@@ -471,9 +552,4 @@ fn hidden_key(node: NodeId, stamp: Timestamp) -> [u8; 12] {
     first.copy_from_slice(&node.0.to_be_bytes());
     rest.copy_from_slice(&stamp.0.to_be_bytes());
     key
-}
-
-fn slow_disk() -> Error {
-    Error::new(sqlstate::INSUFFICIENT_RESOURCES, "the disk is too slow to cover the clock")
-        .with_hint("Try again; the log's device answers later than it should.")
 }

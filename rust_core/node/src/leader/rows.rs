@@ -219,7 +219,13 @@ impl GroupLeader {
         let keeps = active.scope.keeps();
         let Job::WriteRows(puts) = &active.job else { unreachable!("the caller matched the job") };
         let is_held = |put: &RowPut| matches!(put.expected, Expected::Held(_));
-        let locks_rows = puts.iter().any(is_held);
+        // Rows that are copied or validated under a schema key are complete only if that lock lasts until the
+        // commit. The grant makes the commit fail if a new leader has let writers in.
+        let changes_schema = |(put, found): (&RowPut, &Option<StoredRow>)| {
+            let relation = relation(put.relation);
+            relation == RelationId::schema(relation.set) && found.is_some() && put.value.is_some()
+        };
+        let locks_rows = puts.iter().any(is_held) || puts.iter().zip(found).any(changes_schema);
         let now = if puts.iter().any(|put| put.expected == Expected::Unused) {
             match context.replica.tick() {
                 Some(now) => now,

@@ -13,8 +13,8 @@ use super::sequences::Sequences;
 use super::transactions::commits::Commits;
 use super::work::{Call, Query};
 use super::{ENTRY_BYTES_MAX, RequestId};
+use crate::cache::{Bounds, Cache};
 use crate::catalog::{Catalog, OwnObjects};
-use crate::kept::{Bounds, Kept};
 use crate::replication::entry::BoundTable;
 
 /// The largest plan that is kept, as a tree, in bytes. In memory a plan takes several times as much,
@@ -34,7 +34,7 @@ pub struct Shared {
     pub(super) catalog: Catalog,
     /// What one query may take.
     pub memory: QueryMemory,
-    plans: Kept<u128, Arc<Planned>>,
+    plans: Cache<u128, Arc<Planned>>,
     next_request: RequestId,
     /// What volatile functions draw from.
     pub random: SeededRandom,
@@ -66,7 +66,7 @@ impl Shared {
             commits: Arc::default(),
             catalog,
             memory,
-            plans: Kept::new(PLANS),
+            plans: Cache::new(PLANS),
             next_request: 1,
             random: SeededRandom::new(node.0.into()),
             repeats: 0,

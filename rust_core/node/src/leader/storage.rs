@@ -1,8 +1,8 @@
 //! A fragment's view of a group's rows: one snapshot, keys without their table.
 
-use phantom_base::sync::Arc;
+use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result, Timestamp};
-use phantom_lsm::{Cached, Direction};
+use phantom_lsm::{Cached, Direction, Sight};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
 use phantom_sql::bound::LockStrength;
@@ -30,7 +30,15 @@ pub struct GroupStorage {
     /// The timestamps of what the transaction has written that is not in the view's overlay; they ascend.
     intents: Arc<[u64]>,
     /// See `Storage::newest`.
-    newest: Option<Arc<dyn Storage>>,
+    newest: Option<Box<Self>>,
+    /// Whether `view` is the snapshot of a transaction.
+    is_snapshot: bool,
+    /// For the newest rows beside a snapshot: the versions that the snapshot sees, and whether `get` has returned
+    /// any other.
+    beside: Option<(Sight, AtomicBool)>,
+    /// For deferred constraints, which read the newest rows: the transaction's snapshot, and whether `get` has
+    /// missed a row that it has.
+    earlier: Option<(View, AtomicBool)>,
 }
 
 /// Rows that others have locked, by their whole keys, each with the lowest mode that has to wait for them.
@@ -43,10 +51,32 @@ impl GroupStorage {
         (view, newest): (View, Option<View>),
         taken: TakenRows,
         intents: Arc<[u64]>,
-    ) -> Arc<dyn Storage> {
-        let over = |view| Self::over((view, None), TakenRows::new(), Arc::clone(&intents));
-        let newest = newest.map(over);
-        Arc::new(Self { view, taken, intents, newest })
+        (is_snapshot, earlier): (bool, Option<View>),
+    ) -> Arc<Self> {
+        let newest = newest.map(|newest| {
+            Box::new(Self {
+                view: newest,
+                taken: TakenRows::new(),
+                intents: Arc::clone(&intents),
+                newest: None,
+                is_snapshot: false,
+                beside: Some((view.stored().sight().clone(), AtomicBool::new(false))),
+                earlier: None,
+            })
+        });
+        let earlier = earlier.map(|snapshot| (snapshot, AtomicBool::new(false)));
+        Arc::new(Self { view, taken, intents, newest, is_snapshot, beside: None, earlier })
+    }
+
+    /// Whether a deferred constraint check has missed a row that was deleted since the snapshot.
+    pub fn has_missed_deleted_row(&self) -> bool {
+        self.earlier.as_ref().is_some_and(|(_, has_missed)| has_missed.load(Ordering::Relaxed))
+    }
+
+    /// Whether a constraint check has found a row that the snapshot does not see.
+    pub fn has_met_newer_row(&self) -> bool {
+        let beside = self.newest.as_ref().and_then(|newest| newest.beside.as_ref());
+        beside.is_some_and(|(_, has_met)| has_met.load(Ordering::Relaxed))
     }
 
     fn scan_towards(
@@ -73,12 +103,24 @@ fn stored(row: &Seen<'_>) -> StoredRow {
 
 impl Storage for GroupStorage {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        let row = self.view.get(&relation_of(table).key(key))?;
+        let key = relation_of(table).key(key);
+        let row = self.view.get(&key)?;
+        if let (Some((snapshot, has_missed)), None) = (&self.earlier, &row)
+            && snapshot.get(&key)?.is_some()
+        {
+            has_missed.store(true, Ordering::Relaxed);
+        }
+        if let (Some((snapshot, has_met)), Some(row)) = (&self.beside, &row)
+            && !self.is_own(row.version())
+            && !snapshot.sees(row.version().0)
+        {
+            has_met.store(true, Ordering::Relaxed);
+        }
         Ok(row.as_ref().map(stored))
     }
 
     fn newest(&self) -> Option<&dyn Storage> {
-        self.newest.as_deref()
+        self.newest.as_deref().map(|newest| newest as &dyn Storage)
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
@@ -89,7 +131,13 @@ impl Storage for GroupStorage {
     }
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
-        let row = self.view.get(&schema_key(table))?;
+        let key = schema_key(table);
+        let row = self.view.get(&key)?;
+        // An index that the transaction has built itself describes the newest rows, not those of its snapshot.
+        let is_own = row.as_ref().is_some_and(|row| row.version() == OWN);
+        if self.is_snapshot && is_own && self.view.before(&key)?.is_some() {
+            return Ok(false);
+        }
         Ok(row.is_some_and(|row| row.bytes() == schema_value(table.oid, table.version)))
     }
 

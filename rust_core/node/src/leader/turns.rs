@@ -54,6 +54,7 @@ impl GroupLeader {
                     | Stage::Intents(_)
                     | Stage::InFlight(..)
                     | Stage::Catalog
+                    | Stage::Blocked
                     | Stage::Values
             )
         };

@@ -20,7 +20,7 @@ use super::asked::routes::Route;
 pub(super) use super::texts::is_current;
 use super::texts::{Bound, Stepped, Task, TextWork, bound_anew, declared_types};
 use super::{SessionId, Sessions};
-use crate::kept::{Bounds, Kept};
+use crate::cache::{Bounds, Cache};
 use crate::leader::PLAN_BYTES_MAX;
 
 /// Statements that a node keeps, by the size of their trees and texts.
@@ -28,23 +28,29 @@ const BOUNDS: Bounds = Bounds { count: 8_192, bytes: 8 << 20, largest: PLAN_BYTE
 /// The longest text that is kept, in bytes: bulk statements are not repeated.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// What a plan rests on beside the catalog.
+/// Everything that binding depends on, apart from the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct PlanKey {
     text: Arc<str>,
+    /// Whether the text is a shape. A client may send the same text with parameters of its own, which is another
+    /// statement: only shapes are checked to mean what their literals did.
+    is_shape: bool,
     parameter_types: Vec<u32>,
     settings: String,
     role: String,
+    session_role: String,
+    /// Its name, which can change while its OID stays.
+    database: Arc<str>,
 }
 
 /// Bound statements by their text.
 pub(super) struct PlanCache {
-    plans: Kept<PlanKey, Arc<statement::Prepared>>,
+    plans: Cache<PlanKey, Arc<statement::Prepared>>,
 }
 
 impl Default for PlanCache {
     fn default() -> Self {
-        Self { plans: Kept::new(BOUNDS) }
+        Self { plans: Cache::new(BOUNDS) }
     }
 }
 
@@ -76,7 +82,7 @@ impl Sessions {
     pub(super) fn split(&mut self, id: SessionId, text: Arc<str>) {
         let shape = Shape::of(&text);
         let known = shape.as_ref().and_then(|shape| {
-            let prepared = self.cached(id, &shape.text.as_str().into(), &shape.types())?;
+            let prepared = self.look_up(id, &self.shape_key(id, shape))?;
             let session = self.live.get(&id).expect("it has just asked");
             Some((shape.values(&prepared.parameters, &session.pg.eval()), prepared))
         });
@@ -135,12 +141,20 @@ impl Sessions {
 
     fn key(&self, id: SessionId, text: &Arc<str>, types: &[u32]) -> PlanKey {
         let session = self.live.get(&id).expect("it has just asked");
+        let settings = session.pg.settings();
         PlanKey {
             text: text.clone(),
+            is_shape: false,
             parameter_types: types.to_vec(),
-            settings: session.pg.settings().plan_key(),
-            role: session.pg.settings().role().to_owned(),
+            settings: settings.plan_key(),
+            role: settings.role().to_owned(),
+            session_role: settings.session_role().to_owned(),
+            database: Arc::clone(settings.database()),
         }
+    }
+
+    fn shape_key(&self, id: SessionId, shape: &Shape) -> PlanKey {
+        PlanKey { is_shape: true, ..self.key(id, &shape.text.as_str().into(), &shape.types()) }
     }
 
     fn cached(
@@ -149,12 +163,15 @@ impl Sessions {
         text: &Arc<str>,
         types: &[u32],
     ) -> Option<Arc<statement::Prepared>> {
-        let key = self.key(id, text, types);
-        let found = self.cache.plans.get(&key)?.clone();
+        self.look_up(id, &self.key(id, text, types))
+    }
+
+    fn look_up(&mut self, id: SessionId, key: &PlanKey) -> Option<Arc<statement::Prepared>> {
+        let found = self.cache.plans.get(key)?.clone();
         if is_current(&found, &self.catalog_of(id)) {
             return Some(found);
         }
-        self.cache.plans.remove(&key);
+        self.cache.plans.remove(key);
         None
     }
 
@@ -260,8 +277,7 @@ impl Sessions {
                     return;
                 };
                 if let Some(shape) = shape {
-                    let text = shape.text.as_str().into();
-                    self.keep_plan(id, &text, &shape.types(), statement, catalog_version);
+                    self.keep_plan(self.shape_key(id, shape), statement, catalog_version);
                 }
                 if !values.is_empty() {
                     return;
@@ -276,24 +292,19 @@ impl Sessions {
             }
             _ => return,
         };
-        self.keep_plan(id, text, &types, statement, catalog_version);
+        self.keep_plan(self.key(id, text, &types), statement, catalog_version);
     }
 
-    fn keep_plan(
-        &mut self,
-        id: SessionId,
-        text: &Arc<str>,
-        types: &[u32],
-        statement: &Arc<statement::Prepared>,
-        catalog_version: u64,
-    ) {
-        let is_stale = statement.of_the_moment || catalog_version != self.snapshot().version();
-        if text.len() > TEXT_BYTES_MAX || is_stale {
+    fn keep_plan(&mut self, key: PlanKey, statement: &Arc<statement::Prepared>, version: u64) {
+        let is_stale = statement.of_the_moment || version != self.snapshot().version();
+        // Binding a schema change evaluates defaults such as `now()` and salts passwords.
+        let is_change = matches!(statement.body, statement::Body::Schema(_));
+        if key.text.len() > TEXT_BYTES_MAX || is_stale || is_change {
             return;
         }
         let tree = statement.query().map_or(0, |planned| planned.encoded.len());
-        let key = self.key(id, text, types);
-        self.cache.plans.insert(key, statement.clone(), text.len() + tree);
+        let size_bytes = key.text.len() + tree;
+        self.cache.plans.insert(key, statement.clone(), size_bytes);
     }
 
     /// Waits until this node has applied what the catalog's group had committed.
@@ -328,11 +339,15 @@ impl Sessions {
                 self.may_read_catalog(below, id, (statement, route), result);
             }
             (Awaited::Decision, Ok(())) => self.decide_change(below, id),
+            (Awaited::TableLocks, Ok(())) => self.end_locking(below, id),
             // What this node knows has to do where there is no leader.
             (Awaited::Login, _) => self.answer_login(below, id),
             // It is committed, whatever this node knows of it.
             (Awaited::Commit, _) => drop(self.tell_of_commit(below, id)),
-            (Awaited::Text(Wanted::Again) | Awaited::Decision, Err(error)) => {
+            (
+                Awaited::Text(Wanted::Again) | Awaited::Decision | Awaited::TableLocks,
+                Err(error),
+            ) => {
                 self.fail_running(below, id, error);
             }
             (Awaited::Text(_), Err(error)) => self.resume(id, Outcome::Failed(error)),
@@ -382,6 +397,8 @@ pub(super) enum Awaited {
     Query(u64, Route),
     /// A schema change is decided.
     Decision,
+    /// LOCK TABLE checks that it has locked the tables that its names now mean.
+    TableLocks,
     /// A client is told that its schema change is committed.
     Commit,
     /// A role is looked up that a client wants to be.

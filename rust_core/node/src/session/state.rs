@@ -13,6 +13,7 @@ use phantom_wire::pg::{Identity, Outcome, PgSession};
 use super::asked::schema::Change;
 use super::errands::Errands;
 use super::errands::locks::Locks;
+use super::errands::tables::PendingLocks;
 use super::roles::logins::Entering;
 use super::roles::rights::Almighty;
 use super::slow::Timing;
@@ -117,6 +118,8 @@ pub struct Running {
     pub errands: Option<Box<Errands>>,
     /// The statement that begins once its transaction has its idempotency key.
     pub behind_key: Option<Box<Again>>,
+    /// The locks that a LOCK TABLE still needs.
+    pub table_locks: PendingLocks,
 }
 
 impl Running {
@@ -141,6 +144,7 @@ impl Running {
             then: None,
             errands: None,
             behind_key: None,
+            table_locks: Vec::new(),
         }
     }
 

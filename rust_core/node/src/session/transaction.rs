@@ -11,6 +11,7 @@ use phantom_sql::bound::Command;
 use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE, Table};
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::Isolation;
+use phantom_sql::statement::Planned;
 use phantom_types::{Dictionary, Relations, Share};
 use phantom_wire::pg::Outcome;
 
@@ -241,7 +242,11 @@ impl Sessions {
     ) -> Result<Option<Part>, Error> {
         let session = self.live.get(&id).expect("its statement runs");
         let running = session.running.as_ref().expect("its statement runs");
-        let takes_locks = running.query().is_none_or(|planned| planned.takes_locks());
+        // `nextval` may wait for a lock, and deadlocks are only found among the locks of transactions.
+        let may_wait = |planned: &Planned| {
+            planned.takes_locks() || !planned.sequences.is_empty() && session.transaction.is_some()
+        };
+        let takes_locks = running.query().is_none_or(|planned| may_wait(planned));
         let has_written = session.transaction.as_ref().is_some_and(|it| it.has_written());
         let is_committed = session.pg.settings().isolation().is_read_committed();
         if !running.is_part || is_committed && !takes_locks && !has_written {
@@ -266,14 +271,16 @@ impl Sessions {
         let settles =
             running.query().is_some_and(|it| matches!(it.query.command, Command::Settle(_)));
         let enforces = running.change.as_ref().is_some_and(|change| change.enforces());
+        // The change itself comes first and takes the snapshot, as any first statement does.
+        let is_step = running.query().is_some() && session.pg.reads_newest_rows();
         let transaction = self.transaction(below, id);
         if transaction.group.is_none() {
             // A savepoint may have come before SET TRANSACTION, a query has not.
             transaction.level = level;
         }
         let mut part = transaction.part(group, Finish::Keep)?;
-        if enforces || settles {
-            // A rule holds of all rows, whatever the transaction sees of them.
+        if enforces || settles || is_step {
+            // Constraints and rewrites cover all committed rows, also those that the snapshot lacks.
             (part.level, part.read_ts) = (Level::ReadCommitted, None);
         }
         Ok(part)

@@ -190,7 +190,8 @@ impl Binder<'_> {
         }
         let parsed = format::read_literal(ty, typmod, &text, self.context.eval);
         let (datum, of_the_moment) = self.at(location, parsed)?;
-        self.of_the_moment |= of_the_moment;
+        // Plans do not track the names of roles.
+        self.of_the_moment |= of_the_moment || ty == TypeId::REGROLE;
         if let Datum::Registered(_, oid) = datum
             && oid >= FIRST_USER_OID
             && self.context.catalog.has_object(oid)

@@ -174,6 +174,9 @@ fn prepare_node(
         }
         Bound::Other(body) => *body,
     };
+    if let Body::Lock(lock) = &body {
+        needs = needs::of_lock(lock);
+    }
     names::refuse_system_writes(&body)?;
     temporary::refuse_others(&body, context)?;
     temporary::refuse_defaults(&body, &binder.named, context)?;
@@ -394,7 +397,7 @@ impl<'a> Binder<'a> {
             Node::ExecuteStmt(execute) => Body::Utility(self.execute_statement(execute)?),
             Node::ConstraintsSetStmt(set) => return self.set_constraints(set),
             Node::VacuumStmt(vacuum) => return self.vacuum(vacuum),
-            Node::LockStmt(lock) => Body::Utility(self.lock_tables(lock)?),
+            Node::LockStmt(lock) => Body::Lock(self.lock_tables(lock)?),
             Node::CopyStmt(copy) => self.copy_statement(copy)?,
             other => match self.schema_statement(other)? {
                 Some(body) => body,

@@ -57,7 +57,7 @@ pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
             found.map_or(Ok(()), |(_, name)| refused(&name))
         }
         // Statements that are bound by themselves when they run.
-        Body::Copy(_) | Body::Declare(_) | Body::Empty | Body::Utility(_) => Ok(()),
+        Body::Copy(_) | Body::Declare(_) | Body::Empty | Body::Lock(_) | Body::Utility(_) => Ok(()),
     }
 }
 

@@ -17,6 +17,8 @@ impl Binder<'_> {
     /// The schemas that the search path names and that exist, in its order.
     pub(super) fn path(&self) -> Vec<&str> {
         let names = self.context.settings.named_path().iter().map(String::as_str);
+        // The plan is out of date once one of them is created or dropped.
+        names.clone().for_each(|name| self.looked_for((String::new(), name.to_owned())));
         names.filter(|name| self.context.catalog.has_schema(name)).collect()
     }
 

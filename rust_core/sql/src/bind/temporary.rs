@@ -100,6 +100,10 @@ pub(super) fn refuse_others(body: &Body, context: Context<'_>) -> Result<()> {
                 (Some(schema), _) => refused(schema, "alter"),
             }
         }
+        Body::Lock(lock) => {
+            let mut touched = lock.tables.iter().map(|it| it.schema.as_str());
+            touched.find(is_others).map_or(Ok(()), |schema| refused(schema, "lock"))
+        }
         // Statements that are bound by themselves when they run.
         Body::Copy(_) | Body::Declare(_) | Body::Empty | Body::Utility(_) => Ok(()),
     }

@@ -6,44 +6,37 @@ use pg_query::protobuf::{
     self, DiscardMode, ReindexObjectType, TransactionStmtKind, VariableSetKind,
 };
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{TypeId, quoted};
+use phantom_types::TypeId;
 
 use super::{Binder, Bound, BoundStatement, inner, words};
-use crate::schema::Step;
-use crate::statement::{Body, Discard, ResultColumn, TransactionVerb, Utility};
+use crate::statement::{
+    Body, Discard, LockTables, ResultColumn, TableLockMode, TransactionVerb, Utility,
+};
 
-/// The locks of a table, from 1, by their strength.
-const LOCK_MODES: [&str; 8] = [
-    "ACCESS SHARE",
-    "ROW SHARE",
-    "ROW EXCLUSIVE",
-    "SHARE UPDATE EXCLUSIVE",
-    "SHARE",
-    "SHARE ROW EXCLUSIVE",
-    "EXCLUSIVE",
-    "ACCESS EXCLUSIVE",
+/// The modes of LOCK TABLE, which the parser numbers from 1.
+const LOCK_MODES: [TableLockMode; 8] = [
+    TableLockMode::AccessShare,
+    TableLockMode::RowShare,
+    TableLockMode::RowExclusive,
+    TableLockMode::ShareUpdateExclusive,
+    TableLockMode::Share,
+    TableLockMode::ShareRowExclusive,
+    TableLockMode::Exclusive,
+    TableLockMode::AccessExclusive,
 ];
-/// The strongest that leaves a table to others who write its rows.
-const SHARED_MODE: i32 = 3;
 
 impl Binder<'_> {
-    /// LOCK TABLE: nobody changes the tables before the transaction has ended, as if it had written them.
-    pub(super) fn lock_tables(&self, lock: &protobuf::LockStmt) -> Result<Utility> {
-        if lock.mode > SHARED_MODE || lock.nowait {
-            let mode = usize::try_from(lock.mode - 1).ok().and_then(|at| LOCK_MODES.get(at));
-            let mode = mode.copied().unwrap_or_default();
-            let nowait = if lock.nowait { " NOWAIT" } else { "" };
-            return Err(Error::unsupported(format!("LOCK TABLE .. IN {mode} MODE{nowait}")));
-        }
-        let mut steps = Vec::with_capacity(lock.relations.len());
+    /// Binds LOCK TABLE.
+    pub(super) fn lock_tables(&mut self, lock: &protobuf::LockStmt) -> Result<LockTables> {
+        let mode = usize::try_from(lock.mode - 1).ok().and_then(|at| LOCK_MODES.get(at));
+        let mode = *mode.ok_or_else(|| Error::internal("LOCK TABLE has an unknown mode"))?;
+        let mut tables = Vec::with_capacity(lock.relations.len());
         for relation in &lock.relations {
             let Some(Node::RangeVar(range)) = inner(Some(relation)) else { continue };
-            let table = self.look_up(range).map_err(|error| error.with_position(0))?;
-            let (schema, name) = (quoted(&table.schema), quoted(&table.name));
-            let text = format!("SELECT 1 FROM {schema}.{name} WHERE false FOR KEY SHARE");
-            steps.push(Step::of(text));
+            tables.push(self.look_up(range).map_err(|error| error.with_position(0))?);
         }
-        Ok(Utility::Lock(steps))
+        self.rests_on.extend(tables.iter().cloned());
+        Ok(LockTables { tables, mode, waits: !lock.nowait })
     }
 
     pub(super) fn utility_statement(&self, node: &Node) -> Result<BoundStatement> {

@@ -509,6 +509,12 @@ impl SchemaChange {
         }
     }
 
+    /// Whether its steps read the newest committed rows at every isolation level. A rewrite or a validation
+    /// that read an older snapshot would miss commits. Only CREATE TABLE AS runs the user's own query.
+    pub fn reads_newest_rows(&self) -> bool {
+        !matches!(self, Self::CreateTable(_))
+    }
+
     /// Whether the tables that it was bound to are still the same.
     pub fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
         if let Self::CreateTable(CreateTable {

@@ -476,7 +476,8 @@ impl Settings {
         ];
         let values = parts.map(|name| self.values.get(name).map_or("", String::as_str));
         let database = self.database.1.map_or_else(String::new, |oid| oid.to_string());
-        values.join("|") + self.temporary.used() + &database
+        // No value can contain NUL, so different settings give different keys.
+        [values.join("\0").as_str(), self.temporary.used(), &database].join("\0")
     }
 
     fn read_format(&self) -> SessionFormat {

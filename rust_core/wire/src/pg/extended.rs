@@ -255,12 +255,6 @@ impl PgSession {
             Body::Utility(Utility::Fetch(fetch)) => {
                 self.fetch(fetch, Some(formats), After::Message);
             }
-            Body::Utility(Utility::Lock(steps)) => {
-                let fetch = Activity::Executing(for_execute(name, rows_max, formats));
-                if let Err(error) = self.begin_locking(steps, fetch) {
-                    self.fail_extended(&error);
-                }
-            }
             Body::Utility(utility) => match self.run_utility(utility) {
                 Ok(_) if !self.steps_of(utility).is_empty() => {
                     let steps = self.steps_of(utility);
@@ -275,7 +269,7 @@ impl PgSession {
                 }
                 Err(error) => self.fail_extended(&error),
             },
-            Body::Query(_) | Body::Schema(_) => {
+            Body::Query(_) | Body::Schema(_) | Body::Lock(_) => {
                 let fetch = for_execute(name, rows_max, formats);
                 self.run_portal(statement, parameters, fetch, is_last);
             }

@@ -128,12 +128,6 @@ impl PgSession {
             Body::Utility(Utility::Fetch(fetch)) => {
                 self.fetch(fetch, None, After::Pieces(rest));
             }
-            Body::Utility(Utility::Lock(steps)) => {
-                let activity = Activity::Running { statement: statement.clone(), rest };
-                if let Err(error) = self.begin_locking(steps, activity) {
-                    self.fail_simple(&error, 0);
-                }
-            }
             Body::Utility(utility) => match self.run_utility(utility) {
                 Ok(_) if !self.steps_of(utility).is_empty() => {
                     let steps = self.steps_of(utility);

@@ -198,6 +198,9 @@ impl PgSession {
             let message = format!("{}{how} cannot run inside a transaction block", change.tag());
             return Some(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
+        if matches!(statement.body, Body::Lock(_)) && self.transaction.block == Block::None {
+            return Some(outside_block("LOCK TABLE"));
+        }
         if !self.settings.is_read_only() {
             return None;
         }

@@ -64,7 +64,6 @@ impl PgSession {
                 return Err(inside_block("VACUUM"));
             }
             Utility::Vacuum { notices, .. } => self.notices(notices),
-            Utility::Lock(_) => unreachable!("the session runs its steps"),
             Utility::Constraints { named, deferred } => {
                 self.warn_outside_block("SET CONSTRAINTS");
                 self.change_settings(|settings| {
@@ -166,7 +165,8 @@ impl PgSession {
     fn reset_settings(&mut self, with_role: bool) -> Result<()> {
         self.change_settings(|settings| {
             if with_role {
-                settings.set("role", None)?;
+                // This ends SET ROLE too.
+                settings.set("session_authorization", None)?;
             }
             settings.reset_all();
             Ok(())

@@ -12,12 +12,12 @@ use phantom_sql::catalog::Table;
 use phantom_sql::execute::{StepBudget, StoredRow};
 use phantom_types::{SequenceValues, Share};
 
-use super::{Calls, Lacking, used_up};
+use super::{Calls, Lacking, see_sequences, used_up};
 use crate::catalog::number_key;
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::Put;
 use crate::leader::transactions::Scope;
-use crate::leader::work::{Finish, Level, Origin};
+use crate::leader::work::{Finish, Level, Origin, Reply};
 use crate::leader::{Context, GroupLeader, RequestId, point, rows};
 
 /// Values that are being set aside.
@@ -38,6 +38,17 @@ impl Aside {
 impl GroupLeader {
     /// Gives a request the values that it calls for, and lets it run; or has some set aside first.
     pub(in crate::leader) fn draw_values(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let owner = active.scope.owner;
+        if let Job::Steps(job) = &active.job {
+            let (seen_by, locks) =
+                ((&*active.overlay, job.database()), self.schema_locks_for(owner));
+            match see_sequences(context.shared, job.planned(), seen_by, locks) {
+                Ok(None) => {}
+                Ok(Some(blocker)) => return self.block(context, request, blocker),
+                Err(error) => return self.fail(context, request, error),
+            }
+        }
         let active = self.get(request);
         let calls: Calls = match &active.job {
             Job::WantsValues(_, calls) => calls.clone(),
@@ -57,7 +68,7 @@ impl GroupLeader {
         let own = Arc::clone(&active.overlay);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
         let Job::WantsValues(query, _) = job else { unreachable!("matched above") };
-        match point::query_job(context, *query, &own) {
+        match point::query_job(context, *query, &own, self.schema_locks_for(owner)) {
             Ok(Some(Job::WantsValues(query, calls))) => {
                 let lacking =
                     context.shared.sequences.take(&calls).expect_err("it has just lacked");
@@ -68,8 +79,10 @@ impl GroupLeader {
                 self.get(request).job = job;
                 self.begin(context, request);
             }
+            // The plan was evicted meanwhile: the gateway sends it again.
             Ok(None) => {
-                self.fail(context, request, Error::internal("a plan is gone that was here"));
+                let active = self.end(request);
+                context.reply(active.origin, Reply::NeedPlan);
             }
             Err(error) => self.fail(context, request, error),
         }

@@ -3,6 +3,7 @@
 //! - What was set aside is given out by nobody else, ever. What is left when leadership goes is lost.
 //! - A statement gets its values before it runs, as many as it calls for once a row. One that makes more
 //!   rows than that is begun again with more, and gives back what it did not need.
+//! - Nobody draws from a sequence while another transaction alters it: `nextval` waits for the outcome.
 //! - Nothing of this is a part of the statement's transaction.
 //!
 //! ```text
@@ -12,9 +13,14 @@
 mod aside;
 
 use phantom_base::{Error, Map};
+use phantom_mvcc::Overlay;
 use phantom_sql::catalog::Table;
+use phantom_sql::statement::Planned;
 use phantom_types::{Draws, SequenceValues};
 
+use super::active::Blocker;
+use super::shared::{Shared, stale_schema};
+use super::transactions::schema::{SchemaLocks, schema_key};
 use crate::catalog::number_key;
 
 pub use aside::Aside;
@@ -176,6 +182,31 @@ impl Sequences {
     pub fn forget(&mut self) {
         *self = Self::default();
     }
+}
+
+/// Brings the reserved values of a query's sequences in line with their descriptors, as its transaction sees them
+/// in its database. Returns the lock to wait for if another transaction is altering one that the query draws from.
+///
+/// # Errors
+/// A stale schema, if one of them was dropped.
+pub(super) fn see_sequences(
+    shared: &mut Shared,
+    planned: &Planned,
+    (own, database): (&Overlay, Option<u32>),
+    locks: SchemaLocks<'_>,
+) -> Result<Option<Blocker>, Error> {
+    if planned.sequences.is_empty() {
+        return Ok(None);
+    }
+    let catalog = shared.catalog.seen_by(own, database)?;
+    for (oid, draws) in &planned.sequences {
+        let sequence = catalog.table_by_oid(*oid).ok_or_else(stale_schema)?;
+        if *draws > 0 && locks.is_closed(sequence) {
+            return Ok(Some(Blocker::Schema(schema_key(sequence))));
+        }
+        shared.sequences.see(sequence);
+    }
+    Ok(None)
 }
 
 /// The number that follows some values.

@@ -18,7 +18,7 @@ use phantom_base::{Error, Set, Term, Timestamp, sqlstate};
 use phantom_mvcc::{Mode, Reader, Reads, View};
 use phantom_sql::bound::Command;
 use phantom_sql::catalog::Table;
-use phantom_sql::execute::{Finished, FragmentInput, LockedRow, RowWrite, Seen};
+use phantom_sql::execute::{Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, Meter, SequenceNews, SequenceValues, has_used_up_values};
 
@@ -26,6 +26,7 @@ use super::active::{Answer, Job, Stage, Task};
 use super::sequences::Calls;
 use super::storage::{GroupStorage, relation_of, whole_key};
 use super::transactions::locks::{LOCK_BYTES, lost_locks, mode_of, mode_of_write};
+use super::transactions::snapshots::StorageCheck;
 use super::work::{Reply, Rows};
 use super::{Context, GroupLeader, RequestId};
 use running::Progress;
@@ -108,6 +109,16 @@ impl StepsJob {
     /// Its tables.
     pub fn tables(&self) -> &[Arc<Table>] {
         &self.planned.tables
+    }
+
+    /// Its plan.
+    pub fn planned(&self) -> &Planned {
+        &self.planned
+    }
+
+    /// Its database, unless that is the first.
+    pub fn database(&self) -> Option<u32> {
+        self.eval.format.names.database()
     }
 
     /// Everything that it may read: whole tables.
@@ -196,7 +207,7 @@ impl GroupLeader {
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        view: View,
+        (view, check): (View, StorageCheck),
         at: Timestamp,
     ) {
         if self.steps_job(request).enforces() && !self.has_schema(request) {
@@ -231,10 +242,15 @@ impl GroupLeader {
         let is_local = job.is_local;
         let taken = self.taken_rows(request, &planned);
         let newest = planned.query.is_write().then(|| self.newest_view(context, request)).flatten();
-        let intents = Arc::clone(&self.get(request).scope.intents);
-        let storage = GroupStorage::over((view, newest), taken, intents);
+        let scope = &self.get(request).scope;
+        let (intents, has_snapshot) = (Arc::clone(&scope.intents), scope.has_snapshot());
+        let check = (!check.is_empty()).then(|| (check, view.stored().clone()));
+        let settles = matches!(planned.query.command, Command::Settle(_));
+        let earlier = settles.then(|| self.snapshot_view(context, request)).flatten();
+        let storage = GroupStorage::over((view, newest), taken, intents, (has_snapshot, earlier));
         let input = Some(Box::new(input));
         let running = Box::new(Running {
+            check,
             input,
             fragment: None,
             writes: Vec::new().into_iter(),
@@ -315,6 +331,16 @@ impl GroupLeader {
             Err(error) if has_used_up_values(&error) => {
                 self.steps_job(request).values_factor *= 2;
                 self.draw_values(context, request);
+            }
+            Err(error)
+                if error.sqlstate == sqlstate::FOREIGN_KEY_VIOLATION
+                    && stepped.running.storage.has_missed_deleted_row() =>
+            {
+                self.fail(context, request, concurrent_update());
+            }
+            Err(error) if stepped.running.storage.has_met_newer_row() => {
+                let error = self.conflict_or(request, error);
+                self.fail(context, request, error);
             }
             Err(error) => self.fail(context, request, error),
         }

@@ -2,11 +2,12 @@
 
 use phantom_base::Result;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
-use phantom_sql::execute::{
-    Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget, Storage,
-};
+use phantom_mvcc::Reader;
+use phantom_sql::execute::{Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget};
 
 use crate::leader::rows::rows_for;
+use crate::leader::storage::GroupStorage;
+use crate::leader::transactions::snapshots::StorageCheck;
 use crate::leader::turns::cancelled;
 use crate::leader::work::Rows;
 
@@ -16,6 +17,8 @@ const PART_BYTES: usize = 512 << 10;
 
 /// A query that runs.
 pub struct Running {
+    /// Run on its snapshot before the first step.
+    pub(super) check: Option<(StorageCheck, Reader)>,
     /// Until the first step makes it a fragment.
     pub(super) input: Option<Box<FragmentInput>>,
     pub(super) fragment: Option<Box<Fragment>>,
@@ -23,7 +26,7 @@ pub struct Running {
     pub(super) writes: std::vec::IntoIter<RowWrite>,
     /// What else it has come to.
     pub(super) finished: Option<Finished>,
-    pub(super) storage: Arc<dyn Storage>,
+    pub(super) storage: Arc<GroupStorage>,
     pub(super) budget: StepBudget,
     /// How much it writes before it hands that over in parts, in bytes.
     pub(super) intents_from_bytes: usize,
@@ -60,6 +63,9 @@ impl Running {
 
     /// `None` where the budget was used up.
     fn progress(&mut self) -> Result<Option<Progress>> {
+        if let Some((check, snapshot)) = self.check.take() {
+            check.run(&snapshot)?;
+        }
         if let Some(input) = self.input.take() {
             self.fragment = Some(Box::new(Fragment::new(*input)?));
         }

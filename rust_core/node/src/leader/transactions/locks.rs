@@ -90,7 +90,7 @@ impl GroupLeader {
             let active = self.active.get(&request);
             let still_waits = active.is_some_and(|active| {
                 active.waits_until == Some(until)
-                    && matches!(active.stage, Stage::Latches | Stage::Intents(_))
+                    && matches!(active.stage, Stage::Latches | Stage::Intents(_) | Stage::Blocked)
             });
             if still_waits {
                 let message = "canceling statement due to lock timeout";

@@ -18,9 +18,10 @@ pub mod outcomes;
 mod reads;
 mod recent;
 pub mod schema;
+pub mod snapshots;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, NodeId, Set, Timestamp, mark, mutant, sqlstate};
+use phantom_base::{Error, NodeId, Set, Timestamp, mark, mutant};
 use phantom_mvcc::{Mode, OWN, Overlay, Own, Owner, Reading, Reads};
 use phantom_sql::execute::StoredRow;
 use phantom_types::Share;
@@ -206,8 +207,10 @@ impl GroupLeader {
 
     /// Notes what a request reads, if its transaction must find it unchanged at its end.
     pub(super) fn note_reads(&mut self, request: RequestId, reads: &Reads) {
-        let txn = self.get(request).scope.txn;
-        if let Some(transaction) = self.transactions.get_mut(&txn).filter(|it| it.is_serializable) {
+        let Scope { txn, level, .. } = self.get(request).scope;
+        // Rewrites and constraint checks run at a lower level: locks protect their reads.
+        let is_checked = |it: &&mut Transaction| it.is_serializable && level == Level::Serializable;
+        if let Some(transaction) = self.transactions.get_mut(&txn).filter(is_checked) {
             transaction.reads.add(reads);
         }
     }
@@ -283,11 +286,7 @@ impl GroupLeader {
             return Ok(());
         }
         mark!("a_serializable_transaction_has_read_what_was_changed");
-        let message =
-            "could not serialize access due to read/write dependencies among transactions";
-        Err(Error::new(sqlstate::SERIALIZATION_FAILURE, message)
-            .with_detail("What the transaction has read was changed by others before it committed.")
-            .with_hint("Nothing was done; the transaction might succeed if retried."))
+        Err(snapshots::changed_reads())
     }
 
     /// A transaction has ended; a commit that is under way ends it by itself.

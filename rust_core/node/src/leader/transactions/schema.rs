@@ -1,8 +1,8 @@
 //! Schemas that change beside statements.
 //!
-//! Whoever changes a table has its schema key (UPDATE) until the change is committed. A transaction that
-//! writes or locks rows of the table has that key as well, and leaves it to others that do so too (KEY
-//! SHARE). So neither begins before the other has ended, as in PostgreSQL; reads wait for nobody.
+//! The lock on a table's schema key is its table lock. A schema change holds it in UPDATE mode until it commits.
+//! A transaction that writes or locks rows holds it in SHARE mode, so neither begins before the other has
+//! ended, as in PostgreSQL. LOCK TABLE uses all four modes. Plain reads take no lock.
 //!
 //! A statement that is a transaction by itself takes no such lock. It waits for a change that is under way,
 //! and is refused when it is proposed if one has begun meanwhile: it is bound again then, and waits.
@@ -10,20 +10,61 @@
 use phantom_base::Error;
 use phantom_base::sync::Arc;
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{Mode, Owner};
+use phantom_mvcc::{Admissions, Mode, Owner, Reads};
 use phantom_sql::catalog::Table;
 
 use crate::catalog::{number_key, own_objects};
 use crate::leader::active::Job;
 use crate::leader::shared::{Shared, stale_schema};
 use crate::leader::{GroupLeader, RequestId};
+use crate::replication::entry::TxnId;
+
+/// The mode in which writers hold the schema keys of their tables.
+pub const WRITER: Mode = Mode::Share;
 
 /// The key that says a table's version.
 pub fn schema_key(table: &Table) -> Vec<u8> {
     RelationId::schema(table.colocation).key(&number_key(table.oid))
 }
 
+/// The locks on schema keys, from the point of view of one owner.
+#[derive(Clone, Copy)]
+pub struct SchemaLocks<'a> {
+    admissions: &'a Admissions,
+    owner: Owner,
+}
+
+impl SchemaLocks<'_> {
+    /// Whether another owner keeps writers out of a table or sequence, or waits to.
+    pub fn is_closed(self, table: &Table) -> bool {
+        let schema = RelationId::schema(table.colocation);
+        !self.admissions.is_free(&schema.prefix(), &schema.end())
+            && self.admissions.is_taken(self.owner, &schema_key(table), WRITER)
+    }
+}
+
 impl GroupLeader {
+    /// The locks on schema keys as an owner sees them.
+    pub(in crate::leader) fn schema_locks_for(&self, owner: Owner) -> SchemaLocks<'_> {
+        SchemaLocks { admissions: &self.admissions, owner }
+    }
+
+    /// The same for a transaction, which is `new` as an owner unless it is known here.
+    pub(in crate::leader) fn schema_locks_of(&self, txn: TxnId, new: Owner) -> SchemaLocks<'_> {
+        self.schema_locks_for(self.transactions.get(&txn).map_or(new, |it| it.owner))
+    }
+
+    /// Widens the reads of a request with a snapshot while one of its tables is being changed, so that it waits
+    /// for a change that commits below the snapshot. Otherwise it could see rows that its next statement misses.
+    pub(in crate::leader) fn with_schema_changes(&self, request: RequestId, reads: Reads) -> Reads {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let is_changing = |table: &Arc<Table>| self.is_changing(active.scope.owner, table);
+        if active.scope.has_snapshot() && active.job.tables().iter().any(is_changing) {
+            return Reads::Span(Vec::new(), vec![u8::MAX]);
+        }
+        reads
+    }
+
     /// The schema keys that a request takes beside its rows.
     pub(in crate::leader) fn schema_locks(
         &self,
@@ -32,7 +73,7 @@ impl GroupLeader {
     ) -> Vec<(Vec<u8>, Mode)> {
         let active = self.active.get(&request).expect("a request in hand is active");
         let owner = active.scope.owner;
-        let share = |table: &Arc<Table>| (schema_key(table), Mode::KeyShare);
+        let share = |table: &Arc<Table>| (schema_key(table), WRITER);
         match &active.job {
             Job::Commit(bound) => {
                 let snapshot = shared.catalog.snapshot();
@@ -52,9 +93,7 @@ impl GroupLeader {
 
     /// Whether somebody else changes a table, or waits to.
     fn is_changing(&self, owner: Owner, table: &Table) -> bool {
-        let schema = RelationId::schema(table.colocation);
-        !self.admissions.is_free(&schema.prefix(), &schema.end())
-            && self.admissions.is_taken(owner, &schema_key(table), Mode::KeyShare)
+        self.schema_locks_for(owner).is_closed(table)
     }
 
     /// Whether the transaction of a request has the schemas of its tables to itself, and has had them since

@@ -5,7 +5,7 @@
 
 use phantom_base::GroupId;
 
-use crate::kept::{Bounds, Kept};
+use crate::cache::{Bounds, Cache};
 
 /// What one takes, in bytes, with its place in the index.
 const ROUTE_BYTES: usize = 64;
@@ -24,11 +24,11 @@ pub struct Route {
 }
 
 /// What was decided, by the hashes of statements.
-pub struct Routes(Kept<u128, Route>);
+pub struct Routes(Cache<u128, Route>);
 
 impl Default for Routes {
     fn default() -> Self {
-        Self(Kept::new(BOUNDS))
+        Self(Cache::new(BOUNDS))
     }
 }
 

@@ -29,7 +29,7 @@ const NODE_BITS: u32 = 5;
 /// PostgreSQL's names for locks, from the lowest mode to the highest.
 const ADVISORY_MODES: [&str; 4] = ["ShareLock", "ShareLock", "ExclusiveLock", "ExclusiveLock"];
 const RELATION_MODES: [&str; 4] =
-    ["RowExclusiveLock", "ShareLock", "ExclusiveLock", "AccessExclusiveLock"];
+    ["AccessShareLock", "RowExclusiveLock", "ShareRowExclusiveLock", "AccessExclusiveLock"];
 const ROW_MODES: [&str; 4] =
     ["AccessShareLock", "RowShareLock", "ExclusiveLock", "AccessExclusiveLock"];
 

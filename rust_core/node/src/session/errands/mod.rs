@@ -7,12 +7,14 @@
 //! ```text
 //! locks     advisory locks: which a session has, and how often
 //! activity  what sessions show of themselves, and signals from one to another
+//! tables    LOCK TABLE
 //! keys      idempotency keys, which a transaction has before it looks at rows
 //! ```
 
 mod activity;
 mod keys;
 pub mod locks;
+pub mod tables;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Nanos, Severity, sqlstate};

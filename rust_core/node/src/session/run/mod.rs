@@ -95,6 +95,7 @@ impl Sessions {
             Body::Query(_) if self.has_errands(id, &runs) => self.begin_errands(below, id, values),
             Body::Query(planned) => self.begin_query(below, id, planned, &parameters),
             Body::Schema(_) => self.begin_change(below, id),
+            Body::Lock(lock) => self.begin_locking(below, id, lock),
             // What it was about has gone since its session has asked.
             Body::Empty => {
                 let end = Outcome::Done { rows: 0, notices: Vec::new() };

@@ -22,6 +22,9 @@ impl Sessions {
             News::Kept(kept) if running.behind_key.is_some() => {
                 return self.key_taken(below, id, *kept);
             }
+            News::Kept(kept) if !running.table_locks.is_empty() => {
+                return self.on_table_lock(below, id, *kept);
+            }
             News::Failed(error) if error.severity == Severity::Fatal => {
                 running.is_given = false;
                 return self.cancel(below, id, error);

@@ -30,7 +30,9 @@ impl PgSession {
     /// Whether a statement needs the driver for itself.
     fn needs_driver(&self, statement: &Prepared) -> bool {
         match &statement.body {
-            Body::Query(_) | Body::Schema(_) | Body::Copy(_) | Body::Declare(_) => true,
+            Body::Query(_) | Body::Schema(_) | Body::Copy(_) | Body::Declare(_) | Body::Lock(_) => {
+                true
+            }
             // It runs a portal that was bound and no more.
             Body::Utility(Utility::Fetch(FetchRows { cursor, .. })) => {
                 self.portals.get(cursor).is_some_and(|portal| portal.rest.is_none())

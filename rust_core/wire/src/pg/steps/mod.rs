@@ -9,7 +9,7 @@ mod due;
 
 use std::collections::VecDeque;
 
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::Error;
 use phantom_sql::schema::Step;
 use phantom_sql::statement::{Body, Prepared};
 
@@ -26,6 +26,8 @@ pub(super) struct Steps {
     /// What waits for the end of the whole, once the change itself is through.
     of: Activity,
     notices: Vec<Error>,
+    /// See `SchemaChange::reads_newest_rows`.
+    reads_newest: bool,
 }
 
 impl Steps {
@@ -43,23 +45,17 @@ impl Steps {
 }
 
 impl PgSession {
-    /// LOCK TABLE: runs what takes the locks.
-    ///
-    /// # Errors
-    /// `25P01` outside a transaction block.
-    pub(super) fn begin_locking(&mut self, steps: &[Step], of: Activity) -> Result<()> {
-        if !self.is_in_block() {
-            let message = "LOCK TABLE can only be used in transaction blocks";
-            return Err(Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message));
-        }
-        self.run_steps(steps, of);
-        Ok(())
+    /// Whether the running statement copies or validates rows for a schema change, and so must read the newest
+    /// committed rows instead of the transaction's snapshot.
+    pub fn reads_newest_rows(&self) -> bool {
+        self.steps.as_ref().is_some_and(|steps| steps.reads_newest)
     }
 
     /// Runs statements one after the other, and goes on with what waits for them.
     pub(super) fn run_steps(&mut self, steps: &[Step], of: Activity) {
         let left = steps.iter().cloned().collect();
-        self.steps = Some(Box::new(Steps { left, of: Activity::None, notices: Vec::new() }));
+        let steps = Steps { left, of: Activity::None, notices: Vec::new(), reads_newest: false };
+        self.steps = Some(Box::new(steps));
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, of);
     }
 
@@ -72,7 +68,8 @@ impl PgSession {
         let Body::Schema(change) = &statement.body else { return false };
         let left: VecDeque<Step> = change.steps().iter().cloned().collect();
         let has_some = !left.is_empty();
-        let steps = Steps { left, of: Activity::None, notices: Vec::new() };
+        let reads_newest = change.reads_newest_rows();
+        let steps = Steps { left, of: Activity::None, notices: Vec::new(), reads_newest };
         self.steps = has_some.then(|| Box::new(steps));
         has_some
     }
@@ -97,16 +94,11 @@ impl PgSession {
                 let Some(next) = steps.left.front() else {
                     return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
                 };
-                if next.refusal.is_none() || self.settings.isolation().is_read_committed() {
-                    let text = next.text.as_str().into();
-                    self.steps = Some(steps);
-                    let request = Request::Prepare { text, parameter_types: Vec::new() };
-                    self.ask(request, Activity::Stepping);
-                    return None;
-                }
-                // Its snapshot may be older than rows that the change is about.
-                let what = "a constraint for rows that are there, above READ COMMITTED,";
-                Error::unsupported(what)
+                let text = next.text.as_str().into();
+                self.steps = Some(steps);
+                let request = Request::Prepare { text, parameter_types: Vec::new() };
+                self.ask(request, Activity::Stepping);
+                return None;
             }
             Outcome::Prepared(statement, _) if statement.plan_error.is_some() => {
                 statement.plan_error.clone().expect("matched above")

@@ -1,0 +1,117 @@
+//! A cache bounded by number of entries and bytes, for plans and routes.
+//!
+//! Eviction is `quick_cache`'s: entries in use survive a flood of entries that are used once. It reads no clock,
+//! and the hasher is fixed, so a simulation evicts the same entries in every run of a seed.
+
+use std::hash::{BuildHasherDefault, Hash};
+
+use quick_cache::Weighter;
+use quick_cache::unsync::{self, DefaultLifecycle};
+use xxhash_rust::xxh3::Xxh3Default;
+
+/// The limits of a cache.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    /// The most entries.
+    pub count: usize,
+    /// The most bytes of all entries together.
+    pub bytes: usize,
+    /// Larger entries are not cached, in bytes.
+    pub largest: usize,
+}
+
+/// Reads the weight that is stored beside a value.
+struct StoredWeight;
+
+impl<K, V> Weighter<K, (V, u64)> for StoredWeight {
+    fn weight(&self, _: &K, (_, weight): &(V, u64)) -> u64 {
+        *weight
+    }
+}
+
+/// Values by their keys.
+pub struct Cache<K, V> {
+    bounds: Bounds,
+    entries: unsync::Cache<K, (V, u64), StoredWeight, BuildHasherDefault<Xxh3Default>>,
+}
+
+impl<K: Hash + Eq, V> Cache<K, V> {
+    /// Makes an empty cache.
+    pub fn new(bounds: Bounds) -> Self {
+        assert!(bounds.largest <= bounds.bytes, "the largest entry fits");
+        let (hasher, lifecycle) = (BuildHasherDefault::default(), DefaultLifecycle::default());
+        let entries =
+            unsync::Cache::with(bounds.count, bounds.bytes as u64, StoredWeight, hasher, lifecycle);
+        Self { bounds, entries }
+    }
+
+    /// Returns the value of a key, and marks it as used.
+    pub fn get(&self, key: &K) -> Option<&V> {
+        self.entries.get(key).map(|(value, _)| value)
+    }
+
+    /// Stores a value of the given size, unless it is too large. A previous value of the key goes in any case.
+    pub fn insert(&mut self, key: K, value: V, size_bytes: usize) {
+        if size_bytes > self.bounds.largest {
+            return self.remove(&key);
+        }
+        // A least weight makes the limit on bytes a limit on entries too.
+        let weight = size_bytes.max(self.bounds.bytes.div_ceil(self.bounds.count));
+        self.entries.insert(key, (value, weight as u64));
+    }
+
+    /// Removes the value of a key.
+    pub fn remove(&mut self, key: &K) {
+        self.entries.remove(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cache() -> Cache<u32, u32> {
+        Cache::new(Bounds { count: 100, bytes: 1_000, largest: 200 })
+    }
+
+    fn keys(cache: &Cache<u32, u32>) -> Vec<u32> {
+        (0..10_000).filter(|key| cache.entries.contains_key(key)).collect()
+    }
+
+    #[test]
+    fn an_entry_in_use_survives_a_flood_and_both_bounds_hold() {
+        for (size_bytes, count_max) in [(1, 100), (50, 20)] {
+            let mut cache = cache();
+            cache.insert(0, 7, size_bytes);
+            for key in 1..10_000 {
+                assert_eq!(cache.get(&0), Some(&7));
+                cache.insert(key, key, size_bytes);
+                assert!(cache.entries.len() <= count_max);
+            }
+        }
+    }
+
+    #[test]
+    fn an_oversized_value_only_removes_the_previous_one() {
+        let mut cache = cache();
+        cache.insert(1, 1, 10);
+        cache.insert(2, 2, 10);
+        cache.insert(2, 3, 201);
+        assert_eq!(keys(&cache), [1]);
+    }
+
+    #[test]
+    fn the_same_calls_evict_the_same_entries() {
+        let run = || {
+            let mut cache = cache();
+            for step in 0..10_000_u32 {
+                let key = step * step % 499;
+                if cache.get(&key).is_none() {
+                    cache.insert(key, key, key as usize % 40);
+                }
+            }
+            keys(&cache)
+        };
+        assert_eq!(run(), run());
+    }
+}

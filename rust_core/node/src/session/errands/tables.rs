@@ -1,0 +1,117 @@
+//! LOCK TABLE: takes locks on schema keys at the leader, one after the other.
+//!
+//! The locks travel as advisory locks of the transaction do. So they end with it or with a savepoint, take no
+//! snapshot, and fail its commit if the leader has lost them.
+//!
+//! Two of PostgreSQL's conflicts do not fit into the four modes of one key, and use a second key that only
+//! LOCK TABLE takes. The result is PostgreSQL's conflict table, except that SHARE conflicts with itself.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, sqlstate};
+use phantom_mvcc::Mode;
+use phantom_sql::catalog::Table;
+use phantom_sql::statement::{Body, LockTables, TableLockMode};
+use phantom_sql::system::NOBODYS;
+use phantom_wire::pg::Outcome;
+
+use crate::TABLE_LOCKS;
+use crate::leader::schema_key;
+use crate::leader::work::{Advisory, AdvisoryAsk, Kept, Work};
+use crate::replication::refuse_unnamed;
+use crate::session::plans::{Awaited, is_current};
+use crate::session::state::Again;
+use crate::session::{Below, SessionId, Sessions};
+
+/// The locks that a LOCK TABLE does not hold yet. The last one is requested next.
+pub type PendingLocks = Vec<(Arc<Table>, AdvisoryAsk)>;
+
+/// The modes of the schema key and of the second key.
+fn key_modes(mode: TableLockMode) -> (Mode, Option<Mode>) {
+    match mode {
+        TableLockMode::AccessShare => (Mode::KeyShare, None),
+        TableLockMode::RowShare => (Mode::KeyShare, Some(Mode::KeyShare)),
+        TableLockMode::RowExclusive => (Mode::Share, None),
+        TableLockMode::ShareUpdateExclusive => (Mode::Share, Some(Mode::NoKeyUpdate)),
+        TableLockMode::Share | TableLockMode::ShareRowExclusive => (Mode::NoKeyUpdate, None),
+        TableLockMode::Exclusive => (Mode::NoKeyUpdate, Some(Mode::Update)),
+        TableLockMode::AccessExclusive => (Mode::Update, None),
+    }
+}
+
+impl Sessions {
+    /// Starts a session's LOCK TABLE.
+    pub(in crate::session) fn begin_locking(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        lock: &LockTables,
+    ) {
+        let (first, second) = key_modes(lock.mode);
+        if first == Mode::NoKeyUpdate
+            && let Err(refused) = refuse_unnamed(TABLE_LOCKS, below.leaders.named_by_all())
+        {
+            return self.fail_running(below, id, refused.told());
+        }
+        let mut pending = PendingLocks::new();
+        for table in lock.tables.iter().filter(|table| table.colocation != NOBODYS) {
+            let take =
+                |key, mode| (Arc::clone(table), AdvisoryAsk::Take { key, mode, waits: lock.waits });
+            pending.push(take(schema_key(table), first));
+            pending.extend(second.map(|mode| take([schema_key(table), vec![0]].concat(), mode)));
+        }
+        pending.reverse();
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        session.running.as_mut().expect("its statement runs").table_locks = pending;
+        self.request_table_lock(below, id);
+    }
+
+    fn request_table_lock(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let Some((table, ask)) = running.and_then(|it| it.table_locks.last()).cloned() else {
+            // The previous holder may have renamed or dropped a table.
+            return self.wait_for_catalog(id, Awaited::TableLocks);
+        };
+        match self.catalog.group_of(table.colocation) {
+            Ok(group) => {
+                self.give(below, id, group, Work::Advisory(Advisory { beside: None, ask }))
+            }
+            Err(error) => self.fail_running(below, id, error),
+        }
+    }
+
+    /// Handles the leader's answer to a lock request.
+    pub(in crate::session) fn on_table_lock(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        kept: Kept,
+    ) {
+        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let running = session.running.as_mut().expect("the caller looked it up");
+        running.is_given = false;
+        let (table, _) = running.table_locks.pop().expect("the caller has seen one");
+        match self.keep_writes(id, kept) {
+            Outcome::Failed(error) => self.fail_running(below, id, error),
+            Outcome::Done { rows: 0, .. } => {
+                let message = format!("could not obtain lock on relation \"{}\"", table.name);
+                self.fail_running(below, id, Error::new(sqlstate::LOCK_NOT_AVAILABLE, message));
+            }
+            _ => self.request_table_lock(below, id),
+        }
+    }
+
+    /// Ends a LOCK TABLE that holds its locks, or binds it again if its tables have changed meanwhile.
+    pub(in crate::session) fn end_locking(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let catalog = self.catalog_of(id);
+        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let Some(running) = &session.running else { return };
+        let statement = running.statement.clone().filter(|it| matches!(it.body, Body::Lock(_)));
+        let Some(statement) = statement else { return };
+        if is_current(&statement, &catalog) {
+            return self.end_running(below, id, Outcome::Done { rows: 0, notices: Vec::new() });
+        }
+        let (parameters, rebound, values) = (Arc::from([]), running.rebound, Vec::new());
+        session.again = Some(Again { statement, parameters, is_part: true, rebound, values });
+        self.prepare_again(id);
+    }
+}

@@ -1,0 +1,159 @@
+"""LOCK TABLE, and the locks that ALTER SEQUENCE holds."""
+
+from collections.abc import Iterator
+from itertools import product
+
+import psycopg
+import pytest
+from kit.cluster import ROWS_GROUP, leader_of
+from kit.waiting import Connection, Result, blocked, connections, result
+
+from phantomdb.client.processes import Cluster
+
+MODES = [
+    "ACCESS SHARE",
+    "ROW SHARE",
+    "ROW EXCLUSIVE",
+    "SHARE UPDATE EXCLUSIVE",
+    "SHARE",
+    "SHARE ROW EXCLUSIVE",
+    "EXCLUSIVE",
+    "ACCESS EXCLUSIVE",
+]
+Three = list[Connection]
+
+
+@pytest.fixture
+def three(steady_cluster: Cluster) -> Iterator[Three]:
+    """Give a connection to a follower, one to the leader, and one to watch them."""
+    leader = leader_of(steady_cluster, ROWS_GROUP)
+    follower = next(node for node in steady_cluster.nodes if node is not leader)
+    with connections(follower, leader, leader) as opened:
+        opened[0].execute("CREATE TABLE t (k int PRIMARY KEY, v int); CREATE SEQUENCE s")
+        opened[0].execute("INSERT INTO t VALUES (1, 10)")
+        yield opened
+
+
+def conflicts(a: Connection, b: Connection) -> dict[tuple[str, str], Result]:
+    found = {}
+    for held, wanted in product(MODES, MODES):
+        a.execute(f"BEGIN; LOCK t IN {held} MODE")
+        b.execute("BEGIN")
+        found[held, wanted] = result(b, f"LOCK t IN {wanted} MODE NOWAIT")
+        b.execute("ROLLBACK")
+        a.execute("COMMIT")
+    return found
+
+
+def test_modes_conflict_as_in_postgresql_except_that_share_excludes_itself(
+    three: Three, oracle: int
+) -> None:
+    dsn = f"host=127.0.0.1 port={oracle} user=postgres"
+    with psycopg.connect(dsn, autocommit=True) as a, psycopg.connect(dsn, autocommit=True) as b:
+        a.execute("CREATE SCHEMA locked; CREATE TABLE locked.t ()")
+        for db in a, b:
+            db.execute("SET search_path = locked")
+        wanted = conflicts(a, b)
+        a.execute("DROP SCHEMA locked CASCADE")
+    assert conflicts(*three[:2]) == wanted | {("SHARE", "SHARE"): "55P03"}
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_every_mode_holds_off_schema_changes_and_the_strong_ones_writes(
+    three: Three, mode: str
+) -> None:
+    a, b, _ = three
+    a.execute(f"BEGIN READ ONLY; LOCK t IN {mode} MODE")
+    b.execute("SET lock_timeout = 20")
+    for change in "TRUNCATE t", "ALTER TABLE t ALTER v TYPE bigint", "DROP TABLE t":
+        assert result(b, change) == "55P03", change
+    for write in "INSERT INTO t VALUES (2, 20)", "UPDATE t SET v = 0 WHERE v < 0":
+        assert (result(b, write) == "55P03") == (mode in MODES[4:]), write
+    assert result(b, "SELECT v FROM t WHERE k = 1") == [(10,)]
+    assert result(a, "COMMIT") == "COMMIT"
+    assert result(b, "TRUNCATE t") == "TRUNCATE TABLE"
+
+
+def test_a_lock_takes_no_snapshot_and_its_holder_sees_what_it_waited_for(three: Three) -> None:
+    a, b, observer = three
+    b.execute("BEGIN; ALTER TABLE t ALTER v TYPE bigint")
+    a.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    lock = blocked(a, "LOCK t IN ACCESS SHARE MODE", observer=observer)
+    b.execute("COMMIT")
+    assert lock() == "LOCK TABLE"
+    b.execute("INSERT INTO t VALUES (2, 20)")
+    assert result(a, "SELECT sum(v) FROM t") == [(30,)]
+    a.execute("INSERT INTO t VALUES (3, 30)")
+    assert result(a, "COMMIT") == "COMMIT"
+
+
+def test_a_writer_that_waited_for_a_lock_sees_the_rows_of_its_holder(three: Three) -> None:
+    a, b, observer = three
+    a.execute("BEGIN; LOCK t IN EXCLUSIVE MODE")
+    update = blocked(b, "UPDATE t SET v = 0", observer=observer)
+    a.execute("INSERT INTO t VALUES (2, 20); COMMIT")
+    assert update() == "UPDATE 2"
+
+
+def test_a_lock_follows_the_name_of_a_table_that_was_replaced(three: Three) -> None:
+    a, b, observer = three
+    b.execute("BEGIN; DROP TABLE t; CREATE TABLE t (n int)")
+    a.execute("BEGIN")
+    lock = blocked(a, "LOCK t", observer=observer)
+    b.execute("COMMIT")
+    assert lock() == "LOCK TABLE"
+    assert result(b, "BEGIN; LOCK t NOWAIT") == "55P03"
+
+
+def test_a_lock_ends_with_its_savepoint_and_needs_a_block(three: Three) -> None:
+    a, b, _ = three
+    assert result(a, "LOCK t") == "25P01"
+    a.execute("LOCK t; SELECT 1")
+    a.execute("BEGIN; SAVEPOINT p; LOCK t; ROLLBACK TO p")
+    assert result(b, "TRUNCATE t") == "TRUNCATE TABLE"
+
+
+def test_select_allows_the_weakest_lock_only(three: Three) -> None:
+    a = three[0]
+    a.execute("BEGIN; CREATE ROLE lock_reader")
+    [(schema,)] = a.execute("SELECT current_schema").fetchall()
+    a.execute(f"GRANT USAGE ON SCHEMA {schema} TO lock_reader; GRANT SELECT ON t TO lock_reader")
+    a.execute("SET ROLE lock_reader")
+    assert result(a, "LOCK t IN ACCESS SHARE MODE") == "LOCK TABLE"
+    assert result(a, "LOCK t IN SHARE MODE") == "42501"
+
+
+@pytest.mark.parametrize(("end", "drawn"), [("COMMIT", [3, 4]), ("ROLLBACK", [2, 3])])
+@pytest.mark.parametrize(
+    "draw", ["SELECT nextval('s')", "UPDATE t SET v = nextval('s') WHERE v > 0 RETURNING v"]
+)
+def test_nextval_waits_for_an_open_restart(
+    three: Three, end: str, drawn: list[int], draw: str
+) -> None:
+    a, b, observer = three
+    b.execute("SELECT nextval('s')")
+    a.execute("BEGIN; ALTER SEQUENCE s RESTART WITH 2")
+    first = blocked(b, draw, observer=observer)
+    assert result(a, "SELECT nextval('s')") == [(2,)]
+    a.execute(end)
+    assert [first(), result(b, draw)] == [[(value,)] for value in drawn]
+
+
+def test_nextval_that_waits_can_time_out_and_deadlock(three: Three) -> None:
+    a, b, observer = three
+    a.execute("BEGIN; ALTER SEQUENCE s RESTART")
+    assert result(b, "SET lock_timeout = 20; SELECT nextval('s')") == "55P03"
+    b.execute("BEGIN; SELECT * FROM t FOR UPDATE")
+    update = blocked(a, "UPDATE t SET v = 0 WHERE k = 1", observer=observer)
+    assert result(b, "SELECT nextval('s')") == "40P01"
+    b.execute("ROLLBACK")
+    assert update() == "UPDATE 1"
+
+
+def test_nextval_that_waited_for_a_drop_finds_no_sequence(three: Three) -> None:
+    a, b, observer = three
+    b.execute("SELECT nextval('s')")
+    a.execute("BEGIN; DROP SEQUENCE s")
+    draw = blocked(b, "SELECT nextval('s')", observer=observer)
+    a.execute("COMMIT")
+    assert draw() == "42P01"
