@@ -5,7 +5,7 @@ import importlib
 import click
 
 #: Verb to the module that has it: modules are imported when their verb is run.
-_VERBS = {"start": "start", "status": "status", "demo": "demo", "cert": "cert"} | {
+_VERBS = {verb: verb for verb in ("start", "status", "demo", "cert", "saga")} | {
     verb: f"operate.{verb}"
     for verb in ("stop", "ha", "node", "proxy", "decision", "token", "audit")
 }
@@ -38,6 +38,7 @@ phantomdb demo                      run a local cluster on real data
 phantomdb start --data ./node1      run a node
 phantomdb status --address H:P      show members and Raft groups
 phantomdb cert authority            create TLS certificates
+phantomdb saga work MODULE          run sagas; also list, retry or abort them
 phantomdb ha switchover             change the primary
 phantomdb proxy haproxy             print an HAProxy configuration
 phantomdb node list                 list the members

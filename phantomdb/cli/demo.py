@@ -27,10 +27,10 @@ FAILED, REFUSED, INTERRUPTED = 1, 3, 130
 )
 @click.option(
     "--load",
-    type=click.Choice(["flights", "bank"]),
+    type=click.Choice(["flights", "bank", "orders"]),
     default="flights",
     show_default=True,
-    help="Workload: New York's flights of 2013 (367,687 rows in five tables), or bank transfers.",
+    help="Workload: New York's flights of 2013 (367,687 rows), bank transfers, or order sagas.",
 )
 @click.option(
     "--trouble",
@@ -70,9 +70,11 @@ def demo(
     during writes, and every acknowledged row is then checked on all nodes. With failover, the
     primary is killed, switched over and stopped, behind HAProxy if that is installed.
 
+    The workload orders always kills a saga worker and, with three nodes, the leader.
+
     Exit codes: 0 all checks passed, 1 a check failed, 2 usage, 3 refused, 130 interrupted.
     """
-    if trouble not in ("none", {"flights": "kill-leader", "bank": "failover"}[load]):
+    if trouble not in ("none", {"flights": "kill-leader", "bank": "failover"}.get(load)):
         raise click.UsageError(f"--trouble {trouble} does not go with --load {load}")
     if trouble != "none" and nodes == "1":
         raise click.UsageError(f"--trouble {trouble} needs --nodes 3: one has nobody to take over")
@@ -81,9 +83,9 @@ def demo(
     world = RealWorld.make()
     output = TerminalOutput(world.clock, no_color=no_color)
     try:
-        if find_spec("psycopg") is None:
+        if find_spec("psycopg") is None or find_spec("psycopg_pool") is None:
             raise Refused(
-                "the demo needs psycopg, PostgreSQL's driver",
+                "the demo needs psycopg and its pool",
                 hint="In a clone of PhantomDB, run: pip install '.[demo]'",
             )
         # Only now, so that `phantomdb --help` works where psycopg is missing.

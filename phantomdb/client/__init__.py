@@ -1,5 +1,5 @@
-"""Nodes as who uses them sees them: their processes, and what their admin APIs tell.
+"""Code that uses a cluster from outside: the client library, node processes and the admin API.
 
-The demo, `phantomdb status` and the tests stand here, outside of every node. Nothing here knows
-what a node is made of: it is a command, some addresses, signals and HTTP.
+`transactions`, `pool`, `dsn` and `errors` are the library behind `phantomdb.connect`. The other
+modules serve the demo, the operator commands and the tests. None of them knows a node's internals.
 """

@@ -16,6 +16,7 @@ from phantomdb.demo import bank, flights, trouble
 from phantomdb.demo.check import Check, Checks
 from phantomdb.demo.load import Loader, compare_counts
 from phantomdb.demo.oracle import Oracle, differences
+from phantomdb.demo.orders import run as orders
 from phantomdb.demo.output import Output
 from phantomdb.demo.questions import QUESTIONS
 from phantomdb.demo.sessions import DATABASE, connect, explain
@@ -90,6 +91,9 @@ class Demo:
                 for node in cluster.nodes
             ],
         )
+        if plan.load == "orders":
+            orders.run(cluster, checks, self._clock)
+            return
         if folder is None:
             bank.run(cluster, checks, self._clock, self._random, fails=plan.has_trouble)
             return

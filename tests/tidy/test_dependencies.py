@@ -41,7 +41,7 @@ SAID = {"BSD 2-Clause License": "BSD-2-Clause"}
 #: Fields that every line has.
 FIELDS = {"name", "use", "does", "why", "turned_down", "licence"}
 OPTIONAL = {"licence_exception", "named_in", "why_several", "released"}
-USES = {"run", "demo", "test", "lint", "build", "data"}
+USES = {"run", "client", "test", "bench", "lint", "build", "data"}
 #: Names of modules that are not those of their packages.
 MODULES = {
     "_pytest": "pytest",
@@ -175,12 +175,12 @@ def test_a_dependency_has_one_line() -> None:
 
 def test_python_packages_are_those_that_the_project_asks_for() -> None:
     asked = asked_for()
-    for use in ("run", "lint", "build"):
+    for use in ("run", "client", "bench", "lint", "build"):
         assert {name for name, line in PYTHON.items() if line["use"] == use} == asked[use], use
     tests = {name for name, line in PYTHON.items() if line["use"] == "test"}
-    assert tests == asked["test"] - asked["demo"]
+    assert tests == asked["test"] - asked["client"]
     # The extra `demo` is all that `phantomdb demo` needs, its data included.
-    demo = {name for name, line in PYTHON.items() if line["use"] in ("demo", "data")}
+    demo = {name for name, line in PYTHON.items() if line["use"] in ("client", "data")}
     assert demo == asked["demo"]
 
 
@@ -209,12 +209,12 @@ def test_a_python_package_declares_the_licence_of_its_line(name: str) -> None:
 def test_our_python_imports_only_what_has_a_line() -> None:
     imported = imports("phantomdb")
     for name, files in imported.items():
-        assert PYTHON[name]["use"] in ("run", "demo"), files
+        assert PYTHON[name]["use"] in ("run", "client"), files
     for name, line in PYTHON.items():
         if "named_in" in line:
             assert_named_only_there(line, imported.get(name, set()))
         else:
-            assert line["use"] not in ("run", "demo"), name
+            assert line["use"] not in ("run", "client"), name
 
 
 @pytest.mark.parametrize("folder", ["tests", "bench", "rust_core"])

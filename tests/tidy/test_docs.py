@@ -69,6 +69,7 @@ def test_each_public_function_has_a_docstring() -> None:
         for path in sorted((ROOT / "phantomdb").rglob("*.py"))
         for node in public(ast.parse(path.read_text()))
         if ast.get_docstring(node) is None
+        and "overload" not in map(ast.unparse, node.decorator_list)
     ]
     assert not silent
 

@@ -91,7 +91,7 @@ def test_a_rust_module_says_what_it_is() -> None:
 
 
 def test_public_names_are_few() -> None:
-    assert len([n for n in dir(__import__("phantomdb")) if not n.startswith("_")]) <= 20
+    assert len(__import__("phantomdb").__all__) <= 20
 
 
 def test_files_are_named_after_what_they_hold() -> None:

@@ -1,0 +1,284 @@
+"""Runs one claimed saga, in one thread, until it ends, pauses or is taken over.
+
+A database step and its transition are one transaction. An external step is recorded as begun,
+called, and recorded as done. Whenever a write is fenced or its outcome is unknown, the runner reads
+the saga again and continues from what is stored, provided that the claim is still its own.
+"""
+
+import itertools
+import logging
+import math
+import random
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, replace
+from typing import NamedTuple, TypeVar
+
+import psycopg
+from psycopg.pq import PipelineStatus, TransactionStatus
+
+from phantomdb.client.errors import OutcomeUnknown
+from phantomdb.client.pool import Connection, Pool
+from phantomdb.client.transactions import Call, check_open, is_transient
+from phantomdb.sagas import machine, payload, store
+from phantomdb.sagas.definition import Refused, Saga, Step
+from phantomdb.sagas.machine import OPEN, Progress
+from phantomdb.sagas.store import Event, Fenced, Record
+
+T = TypeVar("T")
+
+#: A stored error message is cut off here; the log has all of it.
+ERROR_CHARACTERS_MAX = 2_000
+#: Pauses between attempts vary by this fraction, so that sagas which failed together spread out.
+JITTER = 0.2
+#: Conflicts are no failures of a step, but an endless series of them should be visible.
+RETRIES_PER_WARNING = 20
+
+_log = logging.getLogger("phantomdb.sagas")
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """What the runners of one worker share."""
+
+    pool: Pool
+    worker: str
+    lease_s: float
+    stopping: threading.Event
+
+
+class _Move(NamedTuple):
+    """A transition that is ready to be stored."""
+
+    after: Progress
+    event: Event | None
+    pause_s: float | None = None
+
+
+class _StepFailed(Exception):
+    """Carries an exception of the application, its `__cause__`, past the transaction's retries."""
+
+
+class Runner:
+    """The owner of one claim."""
+
+    def __init__(self, context: Context, saga: Saga, record: Record) -> None:
+        self._context = context
+        self._saga = saga
+        self._record = record
+        self._results: dict[str, str] = {}
+        #: Whether this runner marked the current step as begun and has not called it yet.
+        self._is_first = False
+        self._begin = store.begin(context.lease_s)
+        #: The connection of the database step that is running, and the lock of this attribute.
+        self._connection: Connection | None = None
+        self._connection_lock = threading.Lock()
+
+    def run(self) -> None:
+        """Advance the saga for as long as this claim lasts."""
+        if self._record.revision:
+            self._reload()
+        while self._record.worker is not None:
+            try:
+                self._advance()
+            except (Fenced, OutcomeUnknown):
+                self._reload()
+
+    def ping(self) -> None:
+        """Reset the idle timeout of a slow step's transaction. Called from another thread."""
+        with self._connection_lock:
+            connection = self._connection
+            # If psycopg holds its lock, a statement is running and the session is not idle.
+            if connection is not None and connection.lock.acquire(blocking=False):
+                try:
+                    raw = connection.pgconn
+                    is_idle = raw.transaction_status == TransactionStatus.INTRANS
+                    if is_idle and raw.pipeline_status == PipelineStatus.OFF:
+                        with suppress(psycopg.Error):
+                            raw.exec_(b"")
+                finally:
+                    connection.lock.release()
+
+    def _advance(self) -> None:
+        record = self._record
+        steps, progress = record.steps, record.progress
+        if steps != self._saga.shapes:
+            error = (
+                f"the steps of {record.name!r} version {record.version} have changed since this "
+                "saga started; restore them, and give the new steps a new version"
+            )
+            self._write(_Move(machine.stick(progress, error), Event("failed", error=error)))
+        elif self._context.stopping.is_set() and not self._is_first:
+            self._call(lambda connection: store.release(connection, record))
+            self._record = replace(record, worker=None)
+        elif self._left_s(progress) <= 0:
+            error = "the saga's deadline has passed"
+            self._write(_Move(machine.go_back(steps, progress, error), Event("expired")))
+        elif _must_begin(record, progress):
+            self._write(_Move(machine.begin(progress), None))
+        else:
+            is_first, self._is_first = self._is_first, False
+            try:
+                if steps[progress.position].external:
+                    self._run_external()
+                else:
+                    self._run_in_transaction()
+            except _StepFailed as failed:
+                self._write(self._after_failure(failed.__cause__ or failed, is_first=is_first))
+
+    def _run_external(self) -> None:
+        with ExitStack() as stack:
+            try:
+                result = self._invoke(
+                    lambda: stack.enter_context(self._context.pool.borrow(math.inf))
+                )
+            except BaseException as error:
+                raise _StepFailed from error
+        self._write(self._after_success(result))
+
+    def _run_in_transaction(self) -> None:
+        progress = self._record.progress
+        tries = itertools.count()
+
+        def attempt(connection: Connection) -> _Move:
+            retries = next(tries)
+            if retries and (self._context.stopping.is_set() or self._left_s(progress) <= 0):
+                raise Fenced  # Conflicts are retried without limit; let `_advance` decide again.
+            if retries and not retries % RETRIES_PER_WARNING:
+                self._log(logging.WARNING, f"{retries} conflicts or lost connections in one step")
+            try:
+                with self._pinged(connection):
+                    result = self._invoke(lambda: connection)
+            except BaseException as error:
+                # The step may have wrapped a conflict or a lost connection in its own exception.
+                for cause in (error, error.__cause__, error.__context__):
+                    if cause is not None and is_transient(cause, connection):
+                        raise cause from None
+                raise _StepFailed from error
+            move = self._after_success(result)
+            check_open(connection)
+            self._store(connection, move)
+            return move
+
+        try:
+            move = Call(self._context.pool, attempt, self._begin, None).result()
+        except psycopg.Error as error:
+            raise _StepFailed from error  # Such as a deferred constraint that failed at COMMIT.
+        self._apply(move)
+
+    def _invoke(self, connect: Callable[[], Connection]) -> str | None:
+        """Call the step and return its result as JSON, or call the compensation."""
+        record = self._record
+        definition = self._saga.steps[record.progress.position]
+        step = Step(
+            saga_id=str(record.saga_id),
+            name=definition.shape.name,
+            attempt=record.progress.failures + 1,
+            input_json=record.input_json,
+            results_json=dict(self._results),
+            connect=connect,
+        )
+        if record.progress.state == "running":
+            return payload.encode(definition.function(step), f"the result of step {step.name!r}")
+        assert definition.compensate is not None, "the machine passes over steps without one"
+        definition.compensate(step)
+        return None
+
+    def _after_success(self, result_json: str | None) -> _Move:
+        record = self._record
+        after = machine.succeed(record.steps, record.progress)
+        # Beginning the next step in the same write saves a commit.
+        is_going_on = not self._context.stopping.is_set() and self._left_s(after) > 0
+        if is_going_on and _must_begin(record, after):
+            after = machine.begin(after)
+        return _Move(after, Event("compensated" if result_json is None else "done", result_json))
+
+    def _after_failure(self, cause: BaseException, *, is_first: bool) -> _Move:
+        steps, progress = self._record.steps, self._record.progress
+        name = steps[progress.position].name
+        what = f"step {name!r}" if progress.state == "running" else f"compensation of {name!r}"
+        detail = _storable(cause)
+        if isinstance(cause, Refused):
+            after = machine.refuse(steps, progress, f"{what}: {detail}", is_first=is_first)
+            return _Move(after, Event("refused", error=detail))
+        retry, failures = self._saga.steps[progress.position].retry, progress.failures + 1
+        self._log(logging.WARNING, f"{what} failed, attempt {failures} of {retry.attempts}", cause)
+        is_final = failures >= retry.attempts or isinstance(cause, payload.InvalidPayload)
+        after = machine.fail(steps, progress, f"{what}: {detail}", is_final=is_final)
+        pause_s = retry.pause_s(failures) * random.uniform(1 - JITTER, 1 + JITTER)
+        pause_s = max(0, min(pause_s, self._left_s(after)))
+        return _Move(after, Event("failed", error=detail), None if is_final else pause_s)
+
+    def _left_s(self, progress: Progress) -> float:
+        """Return the time until the deadline, if it still applies."""
+        record = self._record
+        if record.deadline is None or not machine.can_go_back(record.steps, progress):
+            return math.inf
+        return record.deadline - time.monotonic()
+
+    def _write(self, move: _Move) -> None:
+        # The fence makes it idempotent, so a finished external step need not run again.
+        self._call(lambda connection: self._store(connection, move), self._begin)
+        self._apply(move)
+
+    def _store(self, connection: Connection, move: _Move) -> None:
+        after, event, pause_s = move
+        actor = self._context.worker
+        store.transition(connection, self._record, after, event, actor=actor, pause_s=pause_s)
+
+    def _apply(self, move: _Move) -> None:
+        """Bring the copy in memory up to a committed transition."""
+        record, after = self._record, move.after
+        if move.event is not None and move.event.result_json is not None:
+            self._results[record.steps[record.progress.position].name] = move.event.result_json
+        is_held = after.state in OPEN and move.pause_s is None
+        self._is_first = is_held and after.begun and not after.failures
+        self._record = replace(
+            record,
+            progress=after,
+            revision=record.revision + 1,
+            worker=record.worker if is_held else None,
+        )
+        if after.state not in (record.progress.state, "done"):
+            level = logging.ERROR if after.state == "stuck" else logging.INFO
+            self._log(level, f"{after.state}: {after.error}")
+
+    def _reload(self) -> None:
+        saga_id, epoch = self._record.saga_id, self._record.epoch
+        self._is_first = False
+        found = self._call(lambda connection: store.lock(connection, saga_id))
+        if found is None or found.epoch != epoch:
+            self._log(logging.WARNING, "the lease has expired, and another worker has taken over")
+            self._record = replace(self._record, worker=None)
+        else:
+            self._record = found
+            self._results = self._call(lambda connection: store.results(connection, saga_id))
+
+    def _call(self, function: Callable[[Connection], T], begin: str | None = None) -> T:
+        return Call(self._context.pool, function, begin, None, is_idempotent=True).result()
+
+    @contextmanager
+    def _pinged(self, connection: Connection) -> Iterator[None]:
+        self._connection = connection
+        try:
+            yield
+        finally:
+            with self._connection_lock:
+                self._connection = None
+
+    def _log(self, level: int, text: str, error: BaseException | None = None) -> None:
+        _log.log(level, "%s %s: %s", self._record.name, self._record.saga_id, text, exc_info=error)
+
+
+def _must_begin(record: Record, progress: Progress) -> bool:
+    """Whether the next thing to run is an external step that is not yet recorded as begun."""
+    is_forward = progress.state == "running"
+    return is_forward and record.steps[progress.position].external and not progress.begun
+
+
+def _storable(error: BaseException) -> str:
+    """Return an error as text that the database accepts."""
+    text = f"{type(error).__name__}: {error}".removesuffix(": ")[:ERROR_CHARACTERS_MAX]
+    return text.replace("\0", "\\0").encode(errors="backslashreplace").decode()
