@@ -1,1 +1,1 @@
-"""Tables as the system group describes them. Pure; `session` carries changes out."""
+"""Catalog descriptors and schema changes, as pure functions. `session` applies the results."""

@@ -1,4 +1,8 @@
-"""What schema changes come to, and the errors that they have in common."""
+"""The result of a schema change, and the errors that all changes share.
+
+Each change has `numbers_wanted`, the count of fresh OIDs that it needs, and `decide(numbers)`,
+which returns a `Decision`.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -6,22 +10,22 @@ from dataclasses import dataclass, field
 from phantomdb.base.errors import PhantomError, Remark
 from phantomdb.catalog.descriptors import Descriptor
 
-#: The code of a remark that has none of its own.
+#: The SQLSTATE of a plain notice.
 SUCCESS = "00000"
-#: What it must know of a change that was made.
+#: The SQLSTATE of a warning.
 WARNING = "01000"
 
 
 class DuplicateTable(PhantomError, sqlstate="42P07"):
-    """A table of that name is there."""
+    """A relation with that name already exists."""
 
 
 class UndefinedTable(PhantomError, sqlstate="42P01"):
-    """No table of that name is there."""
+    """No relation has that name."""
 
 
 class UndefinedObject(PhantomError, sqlstate="42704"):
-    """Nothing of that kind has that name."""
+    """No object of that kind has that name."""
 
 
 class UndefinedColumn(PhantomError, sqlstate="42703"):
@@ -29,28 +33,28 @@ class UndefinedColumn(PhantomError, sqlstate="42703"):
 
 
 class WrongObjectType(PhantomError, sqlstate="42809"):
-    """What has that name is something else."""
+    """The name belongs to another kind of object."""
 
 
 class StillDependedOn(PhantomError, sqlstate="2BP01"):
-    """Something else needs it."""
+    """Other objects depend on the one being dropped."""
 
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """New descriptors by OID, `None` for what goes; and what is told beside success."""
+    """New descriptors by OID (`None` for a dropped object), and notices for the client."""
 
     objects: dict[int, Descriptor | None] = field(default_factory=dict)
     remarks: tuple[Remark, ...] = ()
 
 
 def skipped(message: str) -> Remark:
-    """Return what is told where IF EXISTS finds nothing."""
+    """Return the notice for an IF EXISTS that found nothing."""
     return Remark(SUCCESS, f"{message}, skipping")
 
 
 def cascaded(gone: Sequence[str]) -> list[Remark]:
-    """Return what is told of all that goes with something."""
+    """Return the notice that lists the objects dropped by CASCADE."""
     named = [f"drop cascades to {called}" for called in gone]
     if len(named) <= 1:
         return [Remark(SUCCESS, message) for message in named]

@@ -1,7 +1,7 @@
-"""CREATE, ALTER and DROP TYPE of enumerated types: what becomes of a type, and of what rests on it.
+"""CREATE, ALTER and DROP TYPE for enumerated types.
 
-Rows hold the positions of labels, which never change and grow from label to label. So there are
-gaps between them, and a new label takes the middle of one.
+Rows store a label's position, which never changes and increases in label order. Positions leave
+gaps, and a new label takes the middle of one.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -30,26 +30,25 @@ from phantomdb.catalog.views import readers, readers_of_column
 
 #: Positions are below this.
 _END = 1 << 32
-#: How far labels are from each other, if there are not too many of them: a label can come twenty
-#: times before the same one.
+#: The usual distance between labels. It allows twenty insertions before the same label.
 _GAP = 1 << 20
-#: The least distance of labels when a type is made.
+#: The smallest distance between the labels of a new type.
 _GAP_MIN = 1 << 16
 
 
 class DuplicateLabel(PhantomError, sqlstate="23505"):
-    """A type has two labels of one text."""
+    """A type would have the same label twice."""
 
 
-class NoRoom(PhantomError, sqlstate="54000"):
-    """There are too many labels, at all or in one place."""
+class TooManyLabels(PhantomError, sqlstate="54000"):
+    """There are too many labels, in total or in one gap."""
 
 
 def first_positions(count: int) -> list[int]:
-    """Return the positions of so many labels. Raises `NoRoom`."""
+    """Return the positions of a new type's labels. Raises `TooManyLabels`."""
     gap = min(_GAP, _END // (count + 1))
     if gap < _GAP_MIN:
-        raise NoRoom(f"a type can have at most {_END // _GAP_MIN - 1} labels")
+        raise TooManyLabels(f"a type can have at most {_END // _GAP_MIN - 1} labels")
     return [gap // 2 + at * gap for at in range(count)]
 
 
@@ -66,7 +65,7 @@ def _undefined(name: str) -> UndefinedObject:
 
 
 def _checked_free(name: str, taken: Iterable[Descriptor | None]) -> None:
-    """Refuse the name of another type, or of a table, whose rows are of a type of its name."""
+    """Refuse a name that a type or a table has, since a table's row type shares its name."""
     for it in taken:
         is_type = isinstance(it, Enumeration)
         if is_type or (isinstance(it, Table) and it.name == name and it.sequence is None):
@@ -75,7 +74,7 @@ def _checked_free(name: str, taken: Iterable[Descriptor | None]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class CreateType:
-    """CREATE TYPE .. AS ENUM; `taken` is what has its name."""
+    """CREATE TYPE .. AS ENUM. `taken` has the objects that already use the name."""
 
     schema: str
     name: str
@@ -84,11 +83,14 @@ class CreateType:
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes: one a label, and two of which the first is even."""
+        """The OIDs needed: one per label, and three to find an even-odd pair for the type."""
         return 3 + len(self.labels)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide. Raises `DuplicateObject`, `DuplicateLabel`, `NoRoom`."""
+        """Return the new descriptors.
+
+        Raises `DuplicateObject`, `DuplicateLabel`, `TooManyLabels`.
+        """
         _checked_free(self.name, self.taken)
         oid = numbers[0] + numbers[0] % 2
         assert oid + 1 in numbers[:3], "its arrays have the next number"
@@ -105,9 +107,9 @@ class CreateType:
 
 @dataclass(frozen=True, slots=True)
 class AlterType:
-    """ALTER TYPE and COMMENT ON TYPE; `change` is `None` for a notice alone.
+    """ALTER TYPE and COMMENT ON TYPE. `change` returns the new type, or only a notice.
 
-    `there` is the type, and `taken` what has the name that it gets, if it gets one.
+    `there` is the type. `taken` has the objects that already use its new name, if it is renamed.
     """
 
     said: str
@@ -117,7 +119,7 @@ class AlterType:
     taken: tuple[Descriptor | None, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide. Raises `UndefinedObject`, `DuplicateObject`, what `change` does."""
+        """Return the new descriptors. Raises `UndefinedObject`, or as `change` does."""
         if not isinstance(self.there, Enumeration):
             raise _undefined(self.said)
         changed = self.change(self.there, numbers)
@@ -138,7 +140,10 @@ class AddLabel:
     if_not_exists: bool
 
     def __call__(self, of: Enumeration, numbers: Sequence[int]) -> Enumeration | Remark:
-        """Return the type with it. Raises `DuplicateObject`, `UsageError`, `NoRoom`."""
+        """Return the type with the label.
+
+        Raises `DuplicateObject`, `UsageError` or `TooManyLabels`.
+        """
         texts = [label.text for label in of.labels]
         if self.text in texts:
             message = f'enum label "{self.text}" already exists'
@@ -152,9 +157,9 @@ class AddLabel:
         position = position_between(positions[at], positions[at + 1])
         if position is None:
             where = " and ".join(f'"{text}"' for text in texts[max(at - 1, 0) : at + 1])
-            raise NoRoom(
-                f"there is no room for another label beside {where} of enum {of.name}",
-                hint="Make a new type, and let the columns have that.",
+            raise TooManyLabels(
+                f"no position is left for another label next to {where} of enum {of.name}",
+                hint="Create a new type with all labels, and change the columns to it.",
             )
         [oid] = numbers
         label = Label(oid, position, self.text)
@@ -178,7 +183,7 @@ def _rename_label(text: str, new: str, of: Enumeration) -> Enumeration:
 
 @dataclass(frozen=True, slots=True)
 class DropTypes:
-    """DROP TYPE; `related` are the tables that rest on the types, and others beside them."""
+    """DROP TYPE. `related` includes all tables that depend on the types."""
 
     numbers_wanted: ClassVar[int] = 0
 
@@ -189,7 +194,7 @@ class DropTypes:
     related: tuple[Table, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `UndefinedObject`, `StillDependedOn`."""
+        """Return the new descriptors. Raises `UndefinedObject`, `StillDependedOn`."""
         assert not numbers
         dropped: dict[int, Enumeration] = {}
         remarks = []
@@ -220,13 +225,13 @@ class DropTypes:
 def release_type(
     draft: Draft, tables: Sequence[Table], of: Enumeration, *, cascades: bool
 ) -> Iterator[tuple[str, str]]:
-    """Drop what rests on a type, in PostgreSQL's order: each is told, with what it rests on.
+    """Drop a type's dependents in PostgreSQL's order, yielding each with its dependency.
 
-    Raises `NotSupported` for what cannot go, if it is to go.
+    Raises `NotSupported` if a cascade reaches something that cannot be dropped.
     """
     name = of.name if of.schema == "public" else f"{of.schema}.{of.name}"
     before = sorted(tables, key=lambda table: table.oid)
-    # A view that names the type goes with that, though it reads a column that goes too.
+    # A view that names the type is reported under it, even if it also reads a dropped column.
     naming = [it for it in before if it.view and any(ty.oid == of.oid for ty in it.view.types)]
     others = [it for it in before if it not in naming]
     for type_oid, called in ((of.oid + 1, f"type {name}[]"), (of.oid, f"type {name}")):
@@ -251,7 +256,7 @@ def _release_columns(
         what = f"column {column.name} of table {shown(table)}"
         yield what, called
         if at + 1 in table.primary_key and not cascades:
-            continue  # It is refused anyway, and not for that.
+            continue  # The drop fails anyway, with the dependency error.
         now = without_column(table, at)
         draft.put(now)
         for child, key in list(draft.references(now)):
@@ -305,7 +310,7 @@ def decode(
     there: tuple[Descriptor | None, ...],
     related: tuple[Table, ...],
 ) -> CreateType | AlterType | DropTypes | None:
-    """Read a change, as `rust_core/sql/src/schema/enumeration.rs` writes it, if it is one."""
+    """Decode a type change from `rust_core/sql/src/schema/enumeration.rs`, or return `None`."""
     match kind, *fields:
         case "create_type", schema, name, labels:
             return CreateType(schema, name, tuple(labels), there[1:])

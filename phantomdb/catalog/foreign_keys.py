@@ -1,8 +1,8 @@
-"""Foreign keys: tables that change together, and what stands in the way of those that go.
+"""Foreign keys, and the dependencies that block a DROP.
 
-A key is a part of its own table's descriptor, and the table that it refers to knows who does. So
-one change may be of several tables: it is drafted, and each of them follows the descriptor that it
-had.
+A foreign key is stored in the child table's descriptor, and the parent lists its children. One
+change can therefore affect several tables. A `Draft` collects them, and gives each its next
+version.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -20,27 +20,27 @@ from phantomdb.catalog.decisions import (
 )
 from phantomdb.catalog.descriptors import DEFERRAL, UNPROVEN, Descriptor, ForeignKey, Table
 
-#: How the schemas of temporary tables begin: who names one of these means that of its session.
+#: The prefix of temporary schemas.
 TEMPORARY = "pg_temp_"
-#: What is dropped by a statement that names several.
+#: PostgreSQL's wording when one DROP names several objects.
 MANY = "desired object(s)"
 CASCADE_HINT = "Use DROP ... CASCADE to drop the dependent objects too."
 
 
 class Draft:
-    """Tables as a change finds them, and as it leaves them."""
+    """The tables of a schema change, before and after it."""
 
     def __init__(self, tables: Iterable[Table | None]) -> None:
-        """Begin with the descriptors that there are."""
+        """Start from the existing descriptors."""
         self._before = {table.oid: table for table in tables if table is not None}
         self._now: dict[int, Table | None] = {}
 
     def get(self, oid: int) -> Table | None:
-        """Return a table as it is now."""
+        """Return a table with the changes so far."""
         return self._now.get(oid, self._before.get(oid))
 
     def put(self, table: Table) -> None:
-        """Change a table, or make one; the tables that it refers to learn of that."""
+        """Add or replace a table, and update the parents of its foreign keys."""
         before = self.get(table.oid)
         old = () if before is None else before.foreign_keys
         self._now[table.oid] = table
@@ -63,19 +63,19 @@ class Draft:
         if table is None:
             return
         others = tuple(oid for oid in table.referenced_by if oid != child)
-        # It changes though it knew: whoever writes it has to look at the new key as well.
+        # Even a known child gives the parent a new version, so that its writers see the new key.
         referenced_by = (*others, child) if refers else others
         self._now[parent] = replace(table, referenced_by=referenced_by)
 
     def references(self, parent: Table) -> Iterator[tuple[Table, ForeignKey]]:
-        """Return the foreign keys that lead to a table, with their own."""
+        """Yield the foreign keys that reference a table, each with its child table."""
         for oid in parent.referenced_by:
             child = self.get(oid)
             if child is not None:
                 yield from ((child, key) for key in child.foreign_keys if key.parent == parent.oid)
 
     def decision(self, remarks: Sequence[Remark] = ()) -> Decision:
-        """Return what has become of all."""
+        """Return all changed descriptors, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
         for oid, table in self._now.items():
             before = self._before.get(oid)
@@ -88,7 +88,7 @@ class Draft:
 
 @dataclass(frozen=True, slots=True)
 class NewForeignKey:
-    """A foreign key that is made; `parent` is 0 for its own table."""
+    """A foreign key to be created. `parent` is 0 for a self-reference."""
 
     name: str
     columns: tuple[str, ...]
@@ -99,18 +99,18 @@ class NewForeignKey:
     set_columns: tuple[int, ...] = ()
     flags: int = 0
 
-    #: How many unused numbers it takes.
+    #: The number of fresh OIDs needed.
     NUMBERS: ClassVar[int] = 1
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "NewForeignKey":
-        """Read one, as `rust_core/sql/src/foreign_keys.rs` writes it."""
+        """Decode the fields that `rust_core/sql/src/foreign_keys.rs` writes."""
         name, columns, parent, parent_columns, on_delete, on_update, set_columns, *others = fields
         named = (name, tuple(columns), parent, tuple(parent_columns))
         return cls(*named, on_delete, on_update, tuple(set_columns), *others)
 
     def added_to(self, table: Table, oid: int) -> Table:
-        """Return a table with it. Raises `UndefinedColumn`."""
+        """Return `table` with this foreign key. Raises `UndefinedColumn`."""
         columns = []
         for name in self.columns:
             at = table.find(name)
@@ -133,7 +133,7 @@ class NewForeignKey:
 
 
 def shown(table: Table) -> str:
-    """Return what a table is called, with its schema where that is not the usual one."""
+    """Return a table's name for messages, qualified unless its schema is public or temporary."""
     is_usual = table.schema == "public" or table.schema.startswith(TEMPORARY)
     return table.name if is_usual else f"{table.schema}.{table.name}"
 
@@ -145,9 +145,9 @@ def without_keys(table: Table, keys: Iterable[ForeignKey]) -> Table:
 
 
 def deferred(table: Table, name: str, deferral: int) -> tuple[Table, None]:
-    """Return a table whose foreign key of a name is checked at another time.
+    """Return `table` with the named foreign key's deferral changed.
 
-    Raises `UndefinedObject`, and `WrongObjectType` for another constraint.
+    Raises `UndefinedObject`, or `WrongObjectType` for another kind of constraint.
     """
     keys = (
         replace(it, flags=it.flags & ~DEFERRAL | deferral) if it.name == name else it
@@ -168,9 +168,9 @@ def _kept_by_indexes(table: Table) -> list[str]:
 
 
 def validated(table: Table, name: str) -> tuple[Table, None]:
-    """Return a table whose constraint of a name is to hold of all rows.
+    """Return `table` with the named constraint marked as valid for all rows.
 
-    Raises `UndefinedObject`, and `WrongObjectType` for one that cannot but hold.
+    Raises `UndefinedObject`, or `WrongObjectType` for a unique or primary key constraint.
     """
     checks = (replace(it, is_unproven=it.is_unproven and it.name != name) for it in table.checks)
     keys = (
@@ -226,10 +226,10 @@ def release(
     views: Sequence[tuple[Table, str]] = (),
     defaults: Sequence[tuple[str, str]] = (),
 ) -> list[Remark]:
-    """Drop foreign keys and views that stand in the way of something; returns what is told of that.
+    """Drop the foreign keys and views that depend on `what`, and return the notices.
 
-    `views` come with what they read, in words; `defaults` are from `release_defaults`.
-    Raises `StillDependedOn` where they are to stay.
+    `views` pairs each view with a description of its dependency. `defaults` comes from
+    `release_defaults`. Raises `StillDependedOn` unless `cascades` is set.
     """
     if not dependent and not views and not defaults:
         return []

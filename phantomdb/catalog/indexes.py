@@ -1,7 +1,7 @@
-"""Indexes and UNIQUE constraints: what becomes of the descriptors of their tables.
+"""Schema changes for indexes and UNIQUE constraints.
 
-An index is a part of its table's descriptor. Its name is one among those of all relations, so a
-change that names one comes with the table that has it.
+An index is stored in its table's descriptor. Its name shares the namespace of relations, and
+looking that name up yields the table.
 """
 
 from collections.abc import Iterator, Sequence
@@ -33,9 +33,9 @@ from phantomdb.catalog.foreign_keys import Draft, has_key_over, release
 
 @dataclass(frozen=True, slots=True)
 class NewIndex:
-    """An index that is made; `keys` are the names of its columns, and flags as `Index` has them.
+    """An index to be created.
 
-    An expression has no name.
+    `keys` has each column's name with its flags, as in `Index`. An expression's name is empty.
     """
 
     name: str
@@ -46,19 +46,19 @@ class NewIndex:
     expressions: tuple[KeyExpression, ...] = ()
     condition: Formula | None = None
 
-    #: How many unused numbers it takes: its OID, and that of its storage.
+    #: The OIDs needed: one for the index, and one for its storage.
     NUMBERS: ClassVar[int] = 2
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "NewIndex":
-        """Read one, as `rust_core/sql/src/schema/write.rs` writes it."""
+        """Decode the fields that `rust_core/sql/src/schema/write.rs` writes."""
         name, keys, *flags = fields[:5]
         plain = cls(name, tuple((column, of) for column, of in keys), *flags)
         expressions, condition = read_formulas(fields[5:])
         return replace(plain, expressions=expressions, condition=condition)
 
     def added_to(self, table: Table, numbers: Iterator[int]) -> Table:
-        """Return a table with it. Raises `UndefinedColumn`, `DuplicateTable`."""
+        """Return `table` with this index. Raises `UndefinedColumn` or `DuplicateTable`."""
         names = {table.name, *(index.name for index in table.indexes)}
         if self.name in names or (table.primary_key and self.name == table.primary_key_name):
             raise DuplicateTable(f'relation "{self.name}" already exists')
@@ -84,14 +84,14 @@ class NewIndex:
 
 
 def checked_free(names: Sequence[str], there: Sequence[Table | None]) -> None:
-    """Raise `DuplicateTable` for a name that a relation has."""
+    """Raise `DuplicateTable` if a relation already has one of the names."""
     for name, taken in zip(names, there, strict=True):
         if taken is not None:
             raise DuplicateTable(f'relation "{name}" already exists')
 
 
 def find_index(table: Table, name: str) -> Index | None:
-    """Return the index of that name, that of the primary key aside."""
+    """Return the index with that name. The primary key's index is not included."""
     return next((index for index in table.indexes if index.name == name), None)
 
 
@@ -101,7 +101,7 @@ def without_index(table: Table, index: Index) -> Table:
 
 
 def renamed_index(table: Table, name: str, new: str) -> Table:
-    """Return a table one of whose indexes, perhaps that of its primary key, has another name."""
+    """Return `table` with an index renamed, which may be the primary key's."""
     if table.primary_key and table.primary_key_name == name:
         return replace(table, primary_key_name=new)
     indexes = (replace(it, name=new) if it.name == name else it for it in table.indexes)
@@ -110,7 +110,7 @@ def renamed_index(table: Table, name: str, new: str) -> Table:
 
 @dataclass(frozen=True, slots=True)
 class CreateIndex:
-    """CREATE INDEX; `there` is its table, and behind it what has its name, if that was said."""
+    """CREATE INDEX. `there` has the table, then any relation that has the index's name."""
 
     numbers_wanted: ClassVar[int] = NewIndex.NUMBERS
 
@@ -120,7 +120,10 @@ class CreateIndex:
     there: tuple[Table | None, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide. Raises `UndefinedTable`, `DuplicateTable`, `UndefinedColumn`."""
+        """Return the new descriptors.
+
+        Raises `UndefinedTable`, `DuplicateTable`, `UndefinedColumn`.
+        """
         table = self.there[0]
         if table is None:
             raise UndefinedTable(f'relation "{self.table}" does not exist')
@@ -142,7 +145,7 @@ class CreateIndex:
 
 @dataclass(frozen=True, slots=True)
 class RenameIndex:
-    """ALTER INDEX .. RENAME; `there` is the table that has the index, and what has the new name."""
+    """ALTER INDEX .. RENAME. `there` has the index's table, and any holder of the new name."""
 
     numbers_wanted: ClassVar[int] = 0
 
@@ -152,7 +155,7 @@ class RenameIndex:
     there: tuple[Table | None, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `UndefinedTable`, `DuplicateTable`."""
+        """Return the new descriptors. Raises `UndefinedTable`, `DuplicateTable`."""
         assert not numbers
         table, taken = self.there
         if table is None:
@@ -169,7 +172,7 @@ class RenameIndex:
 
 @dataclass(frozen=True, slots=True)
 class DropIndex:
-    """DROP INDEX of `names`; `there` has the table that has each, or `None`."""
+    """DROP INDEX. `there` has the table of each of `names`, or `None`."""
 
     numbers_wanted: ClassVar[int] = 0
 
@@ -180,7 +183,10 @@ class DropIndex:
     related: tuple[Table, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide. Raises `UndefinedObject`, `WrongObjectType`, `StillDependedOn`."""
+        """Return the new descriptors.
+
+        Raises `UndefinedObject`, `WrongObjectType`, `StillDependedOn`.
+        """
         assert not numbers
         draft = Draft([*self.related, *self.there])
         remarks = []

@@ -1,7 +1,7 @@
-"""Where system rows are that the control plane writes: groups, relations, keys and values.
+"""The groups, relations and keys of the system rows that the control plane writes.
 
-A relation is its colocation set and number in 64 bits. Keys are lists of numbers and words, which
-the core encodes as it does key columns. Rows of tables' descriptors are the core's alone.
+A relation's ID packs its colocation set and its number into 64 bits. A key is a list of integers
+and strings, which the core encodes like key columns. Only the core writes table descriptors.
 """
 
 #: The group of nodes and counters, and the first group of rows.
@@ -13,7 +13,7 @@ FIRST_SET = 1
 #: Nodes by id; counters by number.
 NODES = 1
 COUNTERS = 3
-#: The one row of what operators have set; tokens by their hashes.
+#: The cluster's one configuration row; tokens by their hashes.
 CONFIGURATION = 16
 TOKENS = 17
 #: Journals, by the numbers of their entries.
@@ -21,7 +21,7 @@ AUDIT = 18
 DECISIONS = 19
 HISTORY = 20
 
-#: The counter of OIDs, and where it begins: users' objects have none below, as in PostgreSQL.
+#: The OID counter, and its first value. As in PostgreSQL, users' objects have no lower OID.
 OID_COUNTER = 1
 FIRST_USER_OID = 16_384
 

@@ -1,7 +1,7 @@
-"""CREATE, ALTER and DROP SCHEMA: what becomes of a schema, and of the tables and types in it.
+"""CREATE, ALTER and DROP SCHEMA.
 
-A schema is a row beside those of its tables, and each of these says its schema's name. `public` is
-in every database without one: a row says only what is else about it, that it was dropped too.
+A schema is a catalog row, and each of its tables stores the schema's name. `public` exists in every
+database without a row. It gets one only to record a change, including that it was dropped.
 """
 
 from collections.abc import Sequence
@@ -28,11 +28,11 @@ PUBLIC = "public"
 
 
 class DuplicateSchema(PhantomError, sqlstate="42P06"):
-    """A schema of that name is there."""
+    """A schema with that name already exists."""
 
 
 class UndefinedSchema(PhantomError, sqlstate="3F000"):
-    """No schema of that name is there."""
+    """No schema has that name."""
 
 
 def _is_there(name: str, said: Namespace | None) -> bool:
@@ -45,7 +45,7 @@ def _checked(name: str, said: Namespace | None) -> None:
 
 
 def _after(name: str, said: Namespace | None, numbers: Sequence[int]) -> Namespace:
-    """Return the next version of what is said of a schema."""
+    """Return the next version of a schema's row, or its first."""
     if said is None:
         [oid] = numbers
         return Namespace(oid, 1, name)
@@ -54,7 +54,7 @@ def _after(name: str, said: Namespace | None, numbers: Sequence[int]) -> Namespa
 
 @dataclass(frozen=True, slots=True)
 class CreateSchema:
-    """CREATE SCHEMA; `there` is what is said of that name."""
+    """CREATE SCHEMA. `there` is the existing row for that name, if any."""
 
     numbers_wanted: ClassVar[int] = 1
 
@@ -63,7 +63,7 @@ class CreateSchema:
     there: Namespace | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with an unused number. Raises `DuplicateSchema`."""
+        """Return the new descriptors. Raises `DuplicateSchema`."""
         if _is_there(self.name, self.there):
             message = f'schema "{self.name}" already exists'
             if not self.if_not_exists:
@@ -84,7 +84,7 @@ class CommentSchema:
     there: Namespace | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with an unused number. Raises `UndefinedSchema`."""
+        """Return the new descriptors. Raises `UndefinedSchema`."""
         _checked(self.name, self.there)
         said = _after(self.name, self.there, numbers)
         return Decision({said.oid: replace(said, comment=self.text)})
@@ -92,7 +92,7 @@ class CommentSchema:
 
 @dataclass(frozen=True, slots=True)
 class OwnSchema:
-    """ALTER SCHEMA .. OWNER TO; `access` is who may do what with it so far."""
+    """ALTER SCHEMA .. OWNER TO. `access` has the schema's current privileges."""
 
     numbers_wanted: ClassVar[int] = 1
 
@@ -102,7 +102,7 @@ class OwnSchema:
     there: Namespace | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with an unused number. Raises `UndefinedSchema`."""
+        """Return the new descriptors. Raises `UndefinedSchema`."""
         _checked(self.name, self.there)
         said = _after(self.name, self.there, numbers)
         return Decision({said.oid: replace(said, access=self.access.given_to(self.owner))})
@@ -110,7 +110,7 @@ class OwnSchema:
 
 @dataclass(frozen=True, slots=True)
 class RenameSchema:
-    """ALTER SCHEMA .. RENAME; `there` is said of both names, `inside` are the first's tables."""
+    """ALTER SCHEMA .. RENAME. `there` has the rows of both names, `inside` the contents."""
 
     numbers_wanted: ClassVar[int] = 2
 
@@ -119,7 +119,7 @@ class RenameSchema:
     inside: tuple[Table | Enumeration, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with two unused numbers. Raises `UndefinedSchema`, `DuplicateSchema`."""
+        """Return the new descriptors. Raises `UndefinedSchema`, `DuplicateSchema`."""
         (old, new), (said, taken) = self.names, self.there
         _checked(old, said)
         if _is_there(new, taken):
@@ -140,7 +140,7 @@ class RenameSchema:
 def _gone(
     name: str, said: Namespace | None, numbers: Sequence[int]
 ) -> dict[int, Descriptor | None]:
-    """Return what is written of a schema that goes."""
+    """Return the descriptors that record a schema's removal."""
     if name == PUBLIC:
         # What was granted goes with it.
         gone = replace(_after(name, said, numbers), is_dropped=True, comment=None, access=None)
@@ -163,11 +163,11 @@ class DropSchema:
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes: one for each schema that may go unsaid."""
+        """The OIDs needed: one per name, in case that schema has no row yet."""
         return len(self.names)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with an unused number a schema. Raises `UndefinedSchema`, `StillDependedOn`."""
+        """Return the new descriptors. Raises `UndefinedSchema`, `StillDependedOn`."""
         remarks: list[Remark] = []
         dropped: dict[int, Descriptor | None] = {}
         gone = []
@@ -190,7 +190,7 @@ class DropSchema:
         return replace(decision, objects={**decision.objects, **dropped})
 
     def _release(self, draft: Draft, inside: Sequence[Table]) -> list[Remark]:
-        """Drop foreign keys that lead inside; returns what is told of all that goes."""
+        """Drop dependents outside the schemas, and return the CASCADE notices."""
         oids = {table.oid for table in inside}
         gone, why = [], []
         outside = [table for table in self.related if table.oid not in oids]
@@ -237,7 +237,7 @@ def decode(
     found: Sequence[Descriptor | None],
     inside: tuple[tuple[Table, ...], tuple[Enumeration, ...]],
 ) -> NamespaceChange | None:
-    """Read a change, as `rust_core/sql/src/schema/namespace.rs` writes it, if it is one."""
+    """Decode a schema change from `rust_core/sql/src/schema/namespace.rs`, or return `None`."""
     there = tuple(it for it in found if it is None or isinstance(it, Namespace))
     tables, types = inside
     match kind, *fields:

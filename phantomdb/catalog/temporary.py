@@ -1,7 +1,7 @@
-"""The schema of a session's temporary tables: made with the first of them, emptied by DISCARD.
+"""A session's temporary schema, which is created with its first table and emptied by DISCARD.
 
-It is a schema like others, which no other session looks into. It goes when its session has ended:
-`phantomdb/cluster/orphaned_schemas.py`.
+It is an ordinary schema that other sessions cannot see into. After the session has ended,
+`phantomdb/cluster/orphaned_schemas.py` drops it.
 """
 
 from collections.abc import Sequence
@@ -19,38 +19,38 @@ class Decidable(Protocol):
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes."""
+        """The number of fresh OIDs needed."""
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with as many."""
+        """Return the new descriptors."""
 
 
 @dataclass(frozen=True, slots=True)
 class WithSchema:
-    """A change that makes something in a schema which is not there yet."""
+    """Wraps a change that creates an object in a temporary schema that does not exist yet."""
 
     change: Decidable
     schema: str
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes: one more for the schema."""
+        """The OIDs needed: one more for the schema."""
         return self.change.numbers_wanted + 1
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with as many. Raises what the change does."""
+        """Return the new descriptors. Raises as the wrapped change does."""
         oid, *others = numbers
         decision = self.change.decide(others)
         if not decision.objects:
             return decision
-        # Whoever the session runs as may use it, and nobody may grant anything of it.
+        # The session may use it under any role, and no role may grant privileges on it.
         made = Namespace(oid, 1, self.schema, access=Access(FIRST_ROLE))
         return replace(decision, objects={oid: made, **decision.objects})
 
 
 @dataclass(frozen=True, slots=True)
 class ClearSchema:
-    """DISCARD TEMP; `related` are the tables inside. Nothing outside rests on them."""
+    """DISCARD TEMP. `related` are the schema's tables, on which nothing outside can depend."""
 
     numbers_wanted: ClassVar[int] = 0
 
@@ -58,7 +58,7 @@ class ClearSchema:
     related: tuple[Table, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted."""
+        """Return the new descriptors."""
         assert not numbers
         draft = Draft(self.related)
         for table in self.related:

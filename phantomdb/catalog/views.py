@@ -1,7 +1,7 @@
-"""Views: CREATE VIEW, and the views that stand in the way of changes of their tables.
+"""CREATE VIEW, and the lookup of views that depend on a table or column.
 
-A view keeps its tables as they were, so these may get other names and more columns. What it reads
-stays as long as it does.
+A view records its tables as they were, so they may be renamed or gain columns. Whatever the view
+reads cannot be dropped without it.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -16,18 +16,18 @@ from phantomdb.catalog.keys import FIRST_SET
 
 @dataclass(frozen=True, slots=True)
 class CreateView:
-    """CREATE VIEW; `view` has no numbers yet, `there` is what has its name."""
+    """CREATE VIEW. `view` has no OID yet, and `there` is any relation with its name."""
 
     numbers_wanted: ClassVar[int] = 1
 
     view: Table
     replaces: bool
-    #: Nobody has said that it is temporary, but it reads something that is.
+    #: The view was not declared temporary, but reads a temporary relation.
     becomes_temporary: bool
     there: Table | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with an unused number. Raises `DuplicateTable`, `WrongObjectType`."""
+        """Return the new descriptors. Raises `DuplicateTable`, `WrongObjectType`."""
         [oid] = numbers
         name, there = self.view.name, self.there
         remark = Remark(SUCCESS, f'view "{name}" will be a temporary view')
@@ -45,7 +45,7 @@ class CreateView:
 
 
 def readers(tables: Iterable[Table | None], gone: Collection[Table]) -> list[tuple[Table, Table]]:
-    """Return the views that read what goes, and those that read these, each with what it reads."""
+    """Return the views that depend on `gone`, transitively, each with the relation it reads."""
     views = [table for table in tables if table is not None and table.view is not None]
     known = {table.oid for table in gone}
     found: list[tuple[Table, Table]] = []

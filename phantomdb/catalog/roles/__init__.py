@@ -1,1 +1,1 @@
-"""Roles as the catalog describes them, and what becomes of them. Pure."""
+"""Roles, databases and privileges: descriptors and changes, as pure functions."""

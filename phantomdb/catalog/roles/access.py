@@ -1,6 +1,6 @@
-"""Who may do what with an object, as its descriptor keeps it: an owner, and what was granted.
+"""An object's access control list, as its descriptor stores it: an owner and grants.
 
-`rust_core/sql/src/catalog/roles/access.rs` reads the same, and says what of it a role has.
+`rust_core/sql/src/catalog/roles/access.rs` reads the same data, and checks privileges.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,17 +9,17 @@ from typing import Any
 
 #: The first role, which every cluster has.
 FIRST_ROLE = 10
-#: Everybody, in the place of a role.
+#: The pseudo-role PUBLIC.
 PUBLIC = 0
 
 
 class GivenOn(Exception):
-    """Others have from a grantee what it is to lose."""
+    """The grantee has passed on a privilege that is being revoked."""
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """What a role was granted by another: sums of rights, and of those that it may give on."""
+    """One role's grant to another: bit masks of privileges, and of grant options."""
 
     grantee: int
     grantor: int
@@ -29,14 +29,14 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """An owner, and what was granted; `None` until somebody has granted or revoked something."""
+    """An owner and grants. `grants` is `None` until the first GRANT or REVOKE."""
 
     owner: int
     grants: tuple[Grant, ...] | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Access":
-        """Read one."""
+        """Decode the fields of a descriptor."""
         owner, grants = fields[:2]
         return cls(owner, None if grants is None else tuple(Grant(*it[:4]) for it in grants))
 
@@ -48,12 +48,12 @@ class Access:
         return [self.owner, [[it.grantee, it.grantor, it.rights, it.options] for it in grants]]
 
     def listed(self, every: int) -> tuple[Grant, ...]:
-        """Return what was granted, the owner's part too; `every` is the sum of all rights."""
+        """Return all grants, including the owner's default. `every` masks all privileges."""
         own = Grant(self.owner, self.owner, every, 0)
         return (own,) if self.grants is None else self.grants
 
     def granted(self, new: Grant, every: int) -> "Access":
-        """Return it with more granted."""
+        """Return a copy with a grant added."""
         grants = list(self.listed(every))
         for at, old in enumerate(grants):
             if (old.grantee, old.grantor) == (new.grantee, new.grantor):
@@ -65,9 +65,9 @@ class Access:
         return replace(self, grants=tuple(grants))
 
     def gives_back(self, new: Grant, every: int) -> bool:
-        """Return whether a grantor has from a grantee alone what that one may give on.
+        """Return whether `new` gives a grant option back to the grantor's only source of it.
 
-        The two would keep it from each other, whatever the owner revokes.
+        Such a cycle would survive any revocation by the owner.
         """
         left = self
         for old in self.listed(every):
@@ -80,9 +80,9 @@ class Access:
         return new.grantor != self.owner and missing != 0
 
     def revoked(self, gone: Grant, every: int, *, cascades: bool) -> "Access":
-        """Return it with less granted, and with what the grantee has given on, if that may go.
+        """Return a copy with a grant removed, and with its dependent grants if `cascades`.
 
-        Raises `GivenOn`.
+        Raises `GivenOn` if there are dependent grants and `cascades` is not set.
         """
         grants = []
         lost = 0
@@ -96,7 +96,7 @@ class Access:
             else:
                 grants.append(old)
         access = replace(self, grants=tuple(grants))
-        # Somebody else may have given it the same.
+        # Another grantor may have given the same grant option.
         held = (it.options for it in grants if it.grantee == gone.grantee)
         for options in held:
             lost &= ~options
@@ -107,14 +107,14 @@ class Access:
         return access
 
     def given_by(self, role: int, rights: int) -> Iterator[Grant]:
-        """Return what somebody has given on, of some rights."""
+        """Yield the grants of these privileges that `role` has passed on."""
         for grant in self.grants or ():
             if grant.grantor == role != self.owner and grant.rights & rights:
                 given = grant.rights & rights
                 yield replace(grant, rights=given, options=grant.options & given)
 
     def given_to(self, owner: int) -> "Access":
-        """Return it with another owner, who has what the old one had."""
+        """Return a copy with a new owner, who takes the old one's place in all grants."""
         grants: dict[tuple[int, int], Grant] = {}
         for old in self.grants or ():
             of = {self.owner: owner}

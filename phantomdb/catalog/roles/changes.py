@@ -1,11 +1,11 @@
-"""CREATE, ALTER and DROP ROLE, and GRANT of one role to another: who may, and what becomes of them.
+"""CREATE, ALTER and DROP ROLE, and GRANT of one role to another, with their permission checks.
 
-A change comes with the roles that it names, with whatever these are members of, and with who wants
-it. `rust_core/sql/src/schema/role.rs` writes the other side of `decode`.
+A change arrives with the roles that it names, all roles that those belong to, and the calling role.
+`rust_core/sql/src/schema/role.rs` writes what `decode` reads.
 
-- A membership is kept by the member. Whoever changes one changes both roles, so that two changes
-  that each would be right cannot make a circle together.
-- Only superusers change superusers, or make some.
+- A membership is stored in the member. Changing one gives both roles a new version, so two
+  concurrent changes cannot create a cycle.
+- Only superusers may create or alter superusers.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -26,29 +26,29 @@ from phantomdb.catalog.descriptors import Descriptor
 from phantomdb.catalog.roles.access import FIRST_ROLE
 from phantomdb.catalog.roles.descriptor import Attribute, Membership, Role
 
-#: The role that has whoever owns the database as its member, and no other.
+#: The role whose only, implicit, member is the database's owner.
 _DATABASE_OWNER = "pg_database_owner"
-#: From where a role may log in: no setting of its sessions.
+#: The networks that a role may log in from. This is not a session setting.
 _LOGIN_FROM = "phantom.login_from"
-#: The first role that somebody has made: every cluster has those before it.
+#: The first OID of a user-created role. Lower ones are built in.
 _FIRST_OID = 16_384
 
 
 class Denied(PhantomError, sqlstate="42501"):
-    """Whoever wants it may not do it."""
+    """The calling role lacks the permission."""
 
 
 class WrongGrant(PhantomError, sqlstate="0LP01"):
-    """A role cannot be a member of that one."""
+    """The grant is invalid, for example because it would create a cycle."""
 
 
 class Reserved(PhantomError, sqlstate="42939"):
-    """The system keeps that name for itself."""
+    """The name is reserved for the system."""
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What a statement says of a role; `None` is what stays, `False` or "" a password that goes."""
+    """The role options of a statement. `None` keeps a value; `False` or "" clears the password."""
 
     given: Attribute
     taken: Attribute
@@ -58,30 +58,30 @@ class Options:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Options":
-        """Read them."""
+        """Decode the fields that the core sends."""
         given, taken, *others = fields
         return cls(Attribute(given), Attribute(taken), *others)
 
     @property
     def named(self) -> Attribute:
-        """What is said of, whatever it is."""
+        """The attributes that the statement sets or clears."""
         return self.given | self.taken
 
     @property
     def is_password_alone(self) -> bool:
-        """Whether nothing else is said."""
+        """Whether the statement changes only the password."""
         others = self.connection_limit is None and self.valid_until is None
         return self.password is not None and others and not self.named
 
     @property
     def remarks(self) -> list[Remark]:
-        """What whoever says it has to know."""
+        """The notices for the client."""
         if self.password != "":
             return []
         return [Remark(SUCCESS, "empty string is not a valid password, clearing password")]
 
     def said_of(self, role: Role) -> Role:
-        """Return a role as it is then."""
+        """Return `role` with these options applied."""
         changed = replace(role, attributes=role.attributes & ~self.taken | self.given)
         if self.connection_limit is not None:
             changed = replace(changed, connection_limit=self.connection_limit)
@@ -93,21 +93,21 @@ class Options:
 
 
 class Roles:
-    """Roles as a change finds them, and as it leaves them; and who wants it."""
+    """The roles of a change, before and after it, and the calling role."""
 
     def __init__(self, found: Iterable[Role], by: str, session: str) -> None:
-        """Begin with the roles that there are."""
+        """Start from the existing roles."""
         self._before = {role.oid: role for role in found}
         self._now: dict[int, Role | None] = {}
         self.by = self.find(by)
         self.session = self.find(session)
 
     def get(self, oid: int) -> Role | None:
-        """Return a role as it is now."""
+        """Return a role with the changes so far."""
         return self._now.get(oid, self._before.get(oid))
 
     def all(self) -> list[Role]:
-        """Return all that are there now."""
+        """Return all roles, with the changes so far."""
         return [role for oid in {**self._before, **self._now} if (role := self.get(oid))]
 
     def find(self, name: str) -> Role | None:
@@ -122,11 +122,11 @@ class Roles:
         return role
 
     def put(self, role: Role) -> None:
-        """Change a role, or make one."""
+        """Add or replace a role."""
         self._now[role.oid] = role
 
     def drop(self, role: Role) -> None:
-        """Remove a role, and from all that are members of it."""
+        """Remove a role, and all memberships in it."""
         self._now[role.oid] = None
         for other in self.all():
             left = tuple(it for it in other.member_of if it.role != role.oid)
@@ -134,17 +134,17 @@ class Roles:
                 self.put(replace(other, member_of=left))
 
     def may(self, attribute: Attribute) -> bool:
-        """Return whether who wants the change may do something; superusers may do all."""
+        """Return whether the calling role has an attribute, or is a superuser."""
         by = self.by
         return by is not None and (by.has(Attribute.SUPERUSER) or by.has(attribute))
 
     def check(self, attribute: Attribute, otherwise: str) -> None:
-        """Raise `Denied` with these words unless who wants the change may do something."""
+        """Raise `Denied` with the message `otherwise`, unless `may(attribute)`."""
         if not self.may(attribute):
             raise Denied(otherwise)
 
     def is_member(self, role: Role, of: Role) -> bool:
-        """Return whether a role is a member of another, or that one itself, at any distance."""
+        """Return whether `role` is `of`, or a direct or indirect member of it."""
         seen, left = set(), [role.oid]
         while left:
             oid = left.pop()
@@ -157,7 +157,7 @@ class Roles:
         return False
 
     def decision(self, remarks: Sequence[Remark] = ()) -> Decision:
-        """Return what has become of all."""
+        """Return all changed roles, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
         for oid, role in self._now.items():
             before = self._before.get(oid)
@@ -167,7 +167,7 @@ class Roles:
 
 
 def _check_members(roles: Roles, role: Role) -> None:
-    """Raise `Denied` unless who wants it may say who is a member of a role."""
+    """Raise `Denied` unless the calling role may change the members of `role`."""
     if role.has(Attribute.SUPERUSER):
         roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
         return
@@ -199,12 +199,12 @@ def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> 
         others = tuple(it for it in member.member_of if it != old)
         new = Membership(role.oid, is_admin, grantor)
         roles.put(replace(member, member_of=(*others, new)))
-        roles.put(roles.named(name))  # It changes too: whoever adds it elsewhere has to look again.
+        roles.put(roles.named(name))  # A new version makes concurrent membership changes conflict.
     return remarks
 
 
 def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Remark]:
-    """End memberships, or with `is_admin` only the right to say who else has some."""
+    """Revoke memberships, or with `is_admin` only their admin option."""
     role = roles.named(name)
     _check_members(roles, role)
     remarks = []
@@ -241,7 +241,7 @@ class CreateRole:
     admins: tuple[str, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with an unused number. Raises `Denied`, `DuplicateObject`, `UndefinedObject`."""
+        """Return the new descriptors. Raises `Denied`, `DuplicateObject`, `UndefinedObject`."""
         roles, given = self.roles, self.options.given
         for attribute, kind in _DEAR.items():
             if attribute in given:
@@ -260,7 +260,7 @@ class CreateRole:
         return roles.decision(remarks)
 
 
-#: What only superusers give, and what roles are called that have it.
+#: Attributes that only superusers may grant, with the wording for the error.
 _DEAR = {
     Attribute.SUPERUSER: "superusers",
     Attribute.REPLICATION: "replication users",
@@ -270,7 +270,7 @@ _DEAR = {
 
 @dataclass(frozen=True, slots=True)
 class AlterRole:
-    """ALTER ROLE of its options."""
+    """ALTER ROLE with options."""
 
     numbers_wanted: ClassVar[int] = 0
 
@@ -279,7 +279,7 @@ class AlterRole:
     options: Options
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `Denied`, `UndefinedObject`."""
+        """Return the new descriptors. Raises `Denied`, `UndefinedObject`."""
         assert not numbers
         roles = self.roles
         role = roles.named(self.name)
@@ -296,7 +296,7 @@ class AlterRole:
             roles.check(Attribute.CREATEROLE, "permission denied")
         altered = self.options.said_of(role)
         if role.oid == FIRST_ROLE and not altered.has(Attribute.SUPERUSER):
-            # There would be nobody to give it back.
+            # No role might be left that could restore the attribute.
             raise Denied("permission denied: bootstrap user must be superuser")
         roles.put(altered)
         return roles.decision(self.options.remarks)
@@ -313,7 +313,7 @@ class RenameRole:
     new: str
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `Denied`, `DuplicateObject`, `NotSupported`."""
+        """Return the new descriptors. Raises `Denied`, `DuplicateObject`, `NotSupported`."""
         assert not numbers
         roles = self.roles
         role = roles.named(self.name)
@@ -334,7 +334,7 @@ class RenameRole:
 
 @dataclass(frozen=True, slots=True)
 class SetRole:
-    """ALTER ROLE .. SET: without a value as it is for others, without a setting all of them."""
+    """ALTER ROLE .. SET. No `value` means RESET, and no `setting` means RESET ALL."""
 
     numbers_wanted: ClassVar[int] = 0
 
@@ -344,11 +344,11 @@ class SetRole:
     value: str | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `Denied`, `UndefinedObject`."""
+        """Return the new descriptors. Raises `Denied`, `UndefinedObject`."""
         assert not numbers
         roles = self.roles
         role = roles.named(self.name)
-        # A role says for itself how its sessions begin, but not from where.
+        # A role may change its own settings, but not where it may log in from.
         is_own = role == roles.by and self.setting != _LOGIN_FROM
         if role.has(Attribute.SUPERUSER):
             roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
@@ -374,7 +374,7 @@ class CommentRole:
     text: str | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `Denied`, `UndefinedObject`."""
+        """Return the new descriptors. Raises `Denied`, `UndefinedObject`."""
         assert not numbers
         role = self.roles.named(self.name)
         if role.has(Attribute.SUPERUSER):
@@ -397,7 +397,7 @@ class GrantRole:
     revokes: bool
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `Denied`, `WrongGrant`, `UndefinedObject`."""
+        """Return the new descriptors. Raises `Denied`, `WrongGrant`, `UndefinedObject`."""
         assert not numbers
         change: Callable[..., list[Remark]] = _remove if self.revokes else _add
         remarks: list[Remark] = []
@@ -415,11 +415,11 @@ class DropRole:
     roles: Roles
     names: tuple[str, ...]
     if_exists: bool
-    #: What each of them owns, or was granted something of.
+    #: For each role, the objects that it owns or has privileges on.
     held: tuple[tuple[str, ...], ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted.
+        """Return the new descriptors.
 
         Raises `Denied`, `UndefinedObject`, `InUse`, `StillDependedOn`.
         """
@@ -454,7 +454,7 @@ RoleChange = CreateRole | AlterRole | RenameRole | SetRole | CommentRole | Grant
 
 
 def decode(kind: str, fields: Sequence[Any], encoded: Sequence[bytes]) -> RoleChange | None:
-    """Read a change of roles with the roles that it is decided by; `None` if it is none."""
+    """Decode a role change with the roles that it involves, or return `None`."""
     if not kind.endswith("_role"):
         return None
     by, session, *words = fields

@@ -1,8 +1,7 @@
-"""CREATE, ALTER and DROP DATABASE: what becomes of databases, and of all that is in one.
+"""CREATE, ALTER and DROP DATABASE.
 
-Who may do it, and whether somebody is in it, the core has looked at.
-`rust_core/sql/src/schema/database.rs` writes the other side of `decode`, and
-`rust_core/sql/src/catalog/roles/database.rs` reads what is decided.
+The core has already checked permissions and open sessions. `rust_core/sql/src/schema/database.rs`
+writes what `decode` reads, and `rust_core/sql/src/catalog/roles/database.rs` reads the result.
 """
 
 from collections.abc import Sequence
@@ -17,11 +16,11 @@ from phantomdb.catalog.roles.descriptor import Database
 
 
 class DuplicateDatabase(PhantomError, sqlstate="42P04"):
-    """A database of that name is there."""
+    """A database with that name already exists."""
 
 
 class UndefinedDatabase(PhantomError, sqlstate="3D000"):
-    """No database of that name is there."""
+    """No database has that name."""
 
 
 def _checked(name: str, there: Database | None) -> Database:
@@ -33,7 +32,7 @@ def _checked(name: str, there: Database | None) -> Database:
 
 @dataclass(frozen=True, slots=True)
 class CreateDatabase:
-    """CREATE DATABASE; `there` is what has its name."""
+    """CREATE DATABASE. `there` is any existing database with that name."""
 
     numbers_wanted: ClassVar[int] = 1
 
@@ -42,7 +41,7 @@ class CreateDatabase:
     there: Database | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with an unused number. Raises `DuplicateDatabase`."""
+        """Return the new descriptors. Raises `DuplicateDatabase`."""
         if self.there is not None:
             raise DuplicateDatabase(f'database "{self.name}" already exists')
         [oid] = numbers
@@ -51,19 +50,19 @@ class CreateDatabase:
 
 @dataclass(frozen=True, slots=True)
 class AlterDatabase:
-    """ALTER DATABASE and COMMENT ON DATABASE; what is `None` stays."""
+    """ALTER DATABASE and COMMENT ON DATABASE. A field that is `None` changes nothing."""
 
     numbers_wanted: ClassVar[int] = 0
 
     name: str
     there: Database | None
-    #: Its new name, and what has that.
+    #: The new name, and any database that already has it.
     renamed: tuple[str, Database | None] | None = None
     owner: int | None = None
     comment: tuple[str | None] | None = None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `UndefinedDatabase`, `DuplicateDatabase`."""
+        """Return the new descriptors. Raises `UndefinedDatabase`, `DuplicateDatabase`."""
         assert not numbers
         altered = _checked(self.name, self.there)
         if self.renamed is not None:
@@ -80,7 +79,7 @@ class AlterDatabase:
 
 @dataclass(frozen=True, slots=True)
 class DropDatabase:
-    """DROP DATABASE; `inside` are the numbers of all that goes with it."""
+    """DROP DATABASE. `inside` has the OIDs of all its objects."""
 
     numbers_wanted: ClassVar[int] = 0
 
@@ -90,7 +89,7 @@ class DropDatabase:
     there: Database | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted. Raises `UndefinedDatabase`."""
+        """Return the new descriptors. Raises `UndefinedDatabase`."""
         assert not numbers
         if self.there is None and self.if_exists:
             return Decision(remarks=(skipped(f'database "{self.name}" does not exist'),))
@@ -103,14 +102,14 @@ DatabaseChange = CreateDatabase | AlterDatabase | DropDatabase
 
 
 def read(encoded: bytes | None) -> Database | None:
-    """Read what has a name."""
+    """Decode a database's descriptor, if there is one."""
     return None if encoded is None else Database.decode(encoded)
 
 
 def decode(
     kind: str, fields: Sequence[Any], found: Sequence[bytes | None]
 ) -> DatabaseChange | None:
-    """Read a change of databases with what has the names in question; `None` if it is none."""
+    """Decode a database change with the descriptors that it names, or return `None`."""
     if not kind.endswith("_database"):
         return None
     there, *others = map(read, found)

@@ -1,4 +1,4 @@
-"""Descriptors of what is the whole cluster's: roles and databases.
+"""Descriptors of cluster-wide objects: roles and databases.
 
 `rust_core/sql/src/catalog/roles` reads the same bytes.
 """
@@ -11,14 +11,14 @@ import cbor2
 from phantomdb.catalog.keys import FIRST_SET
 from phantomdb.catalog.roles.access import Access
 
-#: The format of a role, what its descriptor says it is of, and the schema that roles have names in.
+#: A role descriptor's format and kind, and the schema in which role names are stored.
 FORMAT, KIND, SCHEMA = 1, 8, "pg_authid"
-#: What the descriptor of a database says it is of.
+#: The kind of a database's descriptor.
 DATABASE = 10
 
 
 class Attribute(IntFlag):
-    """What a role may do by itself."""
+    """A role's attributes, which are not inherited."""
 
     SUPERUSER = 1
     INHERIT = 2
@@ -31,7 +31,7 @@ class Attribute(IntFlag):
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """A role that another is a member of, by its OID."""
+    """A membership in the role with this OID."""
 
     role: int
     is_admin: bool
@@ -40,7 +40,7 @@ class Membership:
 
 @dataclass(frozen=True, slots=True)
 class Role:
-    """A role; version 0 is one that every cluster has, and of which nobody has said anything."""
+    """A role. Version 0 is a built-in role that has never been changed."""
 
     oid: int
     version: int
@@ -55,11 +55,11 @@ class Role:
     settings: tuple[tuple[str, str], ...] = ()
 
     def has(self, attribute: Attribute) -> bool:
-        """Return whether it may do something by itself."""
+        """Return whether the role itself has an attribute."""
         return attribute in self.attributes
 
     def encode(self) -> bytes:
-        """Write it."""
+        """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, KIND, SCHEMA, self.name]
         own = [int(self.attributes), self.connection_limit, self.valid_until]
         members = [[it.role, it.is_admin, it.grantor] for it in self.member_of]
@@ -68,7 +68,7 @@ class Role:
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Role":
-        """Read one; fields that a newer node appended are passed over."""
+        """Decode a descriptor, ignoring fields that a newer release has appended."""
         _, oid, version, _, _, _, _, name, *own = cbor2.loads(encoded)[:15]
         attributes, connection_limit, valid_until, password, comment, members, settings = own
         return cls(
@@ -96,12 +96,12 @@ class Database:
     access: Access
 
     def encode(self) -> bytes:
-        """Write it."""
+        """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, DATABASE, "", self.name]
         return cbor2.dumps([*head, self.comment, self.access.write()])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Database":
-        """Read one; fields that a newer node appended are passed over."""
+        """Decode a descriptor, ignoring fields that a newer release has appended."""
         _, oid, version, _, _, _, _, name, comment, access = cbor2.loads(encoded)[:10]
         return cls(oid, version, name, comment, Access.read(access))

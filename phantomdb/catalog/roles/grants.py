@@ -1,7 +1,7 @@
-"""GRANT and REVOKE of rights to tables, sequences, schemas and databases.
+"""GRANT and REVOKE of privileges on tables, sequences, schemas and databases.
 
-Whoever acts for an owner grants as the owner does; others grant what they may give on. The core
-says for whom the role acts, and what is granted so far.
+A role that acts for the owner grants as the owner. Other roles need the grant option. The core
+supplies the caller's effective roles and the current privileges.
 """
 
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ from phantomdb.catalog.roles.databases import UndefinedDatabase
 from phantomdb.catalog.roles.descriptor import Database
 
 _SELECT, _UPDATE, _USAGE, _CREATE, _TEMPORARY, _CONNECT = 2, 4, 256, 512, 1024, 2048
-#: The sums of all rights that there are to something.
+#: The mask of all privileges on each kind of object.
 EVERY = {
     "table": 127,
     "view": 127,
@@ -52,11 +52,11 @@ class GrantRights:
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes: one for each schema of which nothing was said."""
+        """The OIDs needed: one per schema, in case it has no row yet."""
         return len(self.names) if self.kind == "schema" else 0
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide.
+        """Return the new descriptors.
 
         Raises `UndefinedTable`, `UndefinedDatabase`, `WrongObjectType`, `Denied`, `WrongGrant`.
         """
@@ -125,7 +125,7 @@ class GrantRights:
         return access
 
     def _grantor(self, access: Access, wanted: int, every: int) -> tuple[int, int]:
-        """Return in whose name it is done, and what that one may give on."""
+        """Return the role to record as grantor, and its grant options."""
         if access.owner in self.acts_for:
             return access.owner, every
         best, most = self.by, 0
@@ -146,7 +146,7 @@ class GrantRights:
 def decode(
     fields: Sequence[Any], there: Sequence[Table | Namespace | Database | None]
 ) -> GrantRights:
-    """Read one, as `rust_core/sql/src/schema/grant.rs` writes it."""
+    """Decode the fields that `rust_core/sql/src/schema/grant.rs` writes."""
     kind, names, rights, grantees, *flags, by, acts_for, accesses = fields
     is_option, revokes, cascades = flags
     return GrantRights(

@@ -28,7 +28,7 @@ from phantomdb.catalog.enumerations import (
     CreateType,
     DropTypes,
     DuplicateLabel,
-    NoRoom,
+    TooManyLabels,
     first_positions,
 )
 from phantomdb.catalog.roles.access import Access
@@ -72,7 +72,7 @@ def test_positions_have_the_order_of_labels_whatever_comes(
         beside = texts[at % len(texts)] if texts and at else None
         try:
             of = added(of, AddLabel(f"new {number}", beside, is_after, if_not_exists=False))
-        except NoRoom:
+        except TooManyLabels:
             continue
         place = len(texts) if beside is None else texts.index(beside) + is_after
         texts.insert(place, f"new {number}")
@@ -87,16 +87,16 @@ def test_a_place_takes_twenty_labels_and_then_says_that_it_is_full() -> None:
     of = MOOD
     for number in range(19):
         of = added(of, AddLabel(str(number), "happy", is_after=False, if_not_exists=False))
-    with pytest.raises(NoRoom, match='beside "18" and "happy" of enum mood'):
+    with pytest.raises(TooManyLabels, match='beside "18" and "happy" of enum mood'):
         added(of, AddLabel("more", "happy", is_after=False, if_not_exists=False))
     assert added(of, AddLabel("last", None, is_after=True, if_not_exists=False))
 
 
-def test_as_many_labels_as_there_is_room_for() -> None:
+def test_a_type_can_have_the_maximum_number_of_labels() -> None:
     most = first_positions(65_535)
     assert most == sorted(set(most))
     assert most[-1] < 1 << 32
-    with pytest.raises(NoRoom):
+    with pytest.raises(TooManyLabels):
         first_positions(65_536)
 
 
