@@ -87,7 +87,7 @@ def test_a_place_takes_twenty_labels_and_then_says_that_it_is_full() -> None:
     of = MOOD
     for number in range(19):
         of = added(of, AddLabel(str(number), "happy", is_after=False, if_not_exists=False))
-    with pytest.raises(TooManyLabels, match='beside "18" and "happy" of enum mood'):
+    with pytest.raises(TooManyLabels, match='next to "18" and "happy" of enum mood'):
         added(of, AddLabel("more", "happy", is_after=False, if_not_exists=False))
     assert added(of, AddLabel("last", None, is_after=True, if_not_exists=False))
 
