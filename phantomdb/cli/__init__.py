@@ -1,32 +1,32 @@
-"""The `phantomdb` command: one file a verb."""
+"""The `phantomdb` program. Each command has its own module."""
 
 import importlib
 
 import click
 
-#: Verb to the module that has it: modules are imported when their verb is run.
-_VERBS = {verb: verb for verb in ("start", "status", "demo", "cert", "saga")} | {
-    verb: f"operate.{verb}"
-    for verb in ("stop", "ha", "node", "proxy", "decision", "token", "audit")
+#: Each command's module, which is imported only when the command runs.
+_COMMANDS = {name: name for name in ("start", "status", "demo", "cert", "saga")} | {
+    name: f"operate.{name}"
+    for name in ("stop", "ha", "node", "proxy", "decision", "token", "audit")
 }
 
 
-class _Verbs(click.Group):
-    """Loads a verb's module when it is asked for."""
+class _LazyGroup(click.Group):
+    """Imports a command's module on demand."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return all verbs."""
+        """Return the names of all commands."""
         del ctx
-        return list(_VERBS)
+        return list(_COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Return a verb; `None` for an unknown one."""
+        """Return a command, or `None` for an unknown name."""
         del ctx
-        if cmd_name not in _VERBS:
+        if cmd_name not in _COMMANDS:
             return None
-        module = importlib.import_module(f"phantomdb.cli.{_VERBS[cmd_name]}")
+        module = importlib.import_module(f"phantomdb.cli.{_COMMANDS[cmd_name]}")
         command = getattr(module, cmd_name)
-        assert isinstance(command, click.Command), f"{cmd_name} is a verb"
+        assert isinstance(command, click.Command), f"{cmd_name} is a command"
         return command
 
 
@@ -49,7 +49,7 @@ phantomdb audit                     show the audit log of the admin API
 """
 
 
-@click.group(cls=_Verbs, help=_HELP, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=_LazyGroup, help=_HELP, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="phantomdb")
 def main() -> None:
-    """Run a verb of the command line."""
+    """Run a command."""

@@ -108,8 +108,8 @@ def _server(member: Member, port: int) -> str:
             hint=f"Restart {member.name} with a --listen-admin address that HAProxy can reach.",
         )
     elsewhere = "" if admin.host == member.host else f" addr {admin}"
-    door = Address(member.host, port)
-    return f"    server {member.name} {door} check{elsewhere} port {admin.port}\n"
+    sql = Address(member.host, port)
+    return f"    server {member.name} {sql} check{elsewhere} port {admin.port}\n"
 
 
 def program() -> str | None:

@@ -1,5 +1,4 @@
-"""A whole cluster on this machine, on real data, with real trouble: what `phantomdb demo` does.
+"""`phantomdb demo`: a local cluster with real data and injected faults.
 
-Everything goes through doors that anybody has: processes of the `phantomdb` command, PostgreSQL's
-protocol through psycopg, HTTP, signals. Nothing here knows what a node is made of.
+The demo uses only public interfaces: the `phantomdb` command, psycopg, HTTP and signals.
 """

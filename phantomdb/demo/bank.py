@@ -1,7 +1,7 @@
-"""A bank that stays open: transfers go on while the primary is killed, switched and stopped.
+"""The bank demo: transfers continue while the primary is killed, switched over and stopped.
 
-The teller is what an application should be: it gives each transfer an idempotency key, and sends it
-again until it is told that it has committed, now or before. So each is booked exactly once.
+The teller behaves as an application should. It gives each transfer an idempotency key, and retries
+until it learns that the transfer has committed. So each is booked exactly once.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -20,28 +20,28 @@ from phantomdb.demo.sessions import Connection, Outcome, connect, explain, outco
 from phantomdb.demo.trouble import AGAIN_S, LOOK_S, RECOVER_S, NoRecovery
 
 ACCOUNTS, BALANCE = 100, 1_000
-#: How long transfers are watched before a trouble, and after it, in seconds.
+#: How long transfers run before and after each fault.
 BEFORE_S, AFTER_S = 0.5, 3.0
-#: What a character of the line stands for, in nanoseconds.
+#: The time that one character of the chart covers.
 CELL_NS = 50_000_000
-#: What a transaction is told whose key has committed.
+#: The SQLSTATE for an idempotency key that has already committed.
 _COMMITTED_BEFORE = "PH010"
 _BARS = "▁▂▃▄▅▆▇█"
 
 
 class Teller:
-    """Books transfers through the first of some doors that lets it in."""
+    """Books transfers through the first address that accepts a connection."""
 
-    def __init__(self, doors: Sequence[Address], cluster: Cluster, clock: Clock) -> None:
-        self._doors = list(doors)
+    def __init__(self, addresses: Sequence[Address], cluster: Cluster, clock: Clock) -> None:
+        self._addresses = list(addresses)
         self._cluster = cluster
         self._clock = clock
         self._connection: Connection | None = None
-        #: When each was acknowledged.
+        #: The time at which each transfer was acknowledged.
         self.booked_ns: list[int] = []
 
     def work(self, seconds: float) -> None:
-        """Book for so long, and to the end of the last; raises `NoRecovery`."""
+        """Book transfers for `seconds`, finishing the last one. Raises `NoRecovery`."""
         end = Deadline(self._clock, seconds)
         while end.left_s:
             patience = Deadline(self._clock, RECOVER_S)
@@ -52,11 +52,11 @@ class Teller:
             self.booked_ns.append(self._clock.monotonic_ns())
 
     def _try(self, number: int) -> str:
-        """Return what has kept a transfer from being known as booked, if anything."""
+        """Attempt a transfer. Return the error that needs a retry, or "" once it is booked."""
         move = "UPDATE accounts SET balance = balance + $1 WHERE id = $2"
         amount = 1 + number % 9
         try:
-            db = self._connection = self._connection or connect(self._doors[0])
+            db = self._connection = self._connection or connect(self._addresses[0])
             with db.transaction():
                 db.execute("SELECT set_config('phantom.idempotency_key', $1, true)", [str(number)])
                 db.execute(move, [-amount, number % ACCOUNTS])
@@ -68,7 +68,7 @@ class Teller:
             if outcome(error, self._connection) is Outcome.REFUSED:
                 raise
             self.close()
-            self._doors.append(self._doors.pop(0))
+            self._addresses.append(self._addresses.pop(0))
             return explain(error)
         return ""
 
@@ -80,7 +80,7 @@ class Teller:
 
 
 def line(times_ns: Sequence[int]) -> str:
-    """Draw how many came in each twentieth of a second; a blank is none."""
+    """Draw a chart of transfers per 50 ms. A blank means none."""
     counts = [0] * ((times_ns[-1] - times_ns[0]) // CELL_NS + 1)
     for time_ns in times_ns:
         counts[(time_ns - times_ns[0]) // CELL_NS] += 1
@@ -88,7 +88,7 @@ def line(times_ns: Sequence[int]) -> str:
 
 
 def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random, *, fails: bool) -> None:
-    """Open the bank, trouble it if it `fails`, and count its money."""
+    """Run the bank, with faults if `fails`, and check its books."""
     output = checks.output
     with connect(cluster.nodes[0].pg) as db:
         db.execute("CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL)")
@@ -104,7 +104,10 @@ def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random, *, fails
     }
     how = "HAProxy" if haproxy.program() else "any node (HAProxy is not installed)"
     output.heading(f"Transfers between {ACCOUNTS} accounts through {how}; a character is 50 ms")
-    with _doors(cluster, clock, random) as doors, closing(Teller(doors, cluster, clock)) as teller:
+    with (
+        _addresses(cluster, clock, random) as addresses,
+        closing(Teller(addresses, cluster, clock)) as teller,
+    ):
         for what, trouble in troubles.items() if fails else [("no trouble for", lambda _: None)]:
             primary = cluster.node(_wait(cluster, clock, partial(_settled_primary, cluster)))
             first = len(teller.booked_ns)
@@ -136,8 +139,8 @@ def _check(node: NodeProcess, booked: int, checks: Checks) -> None:
 
 
 @contextmanager
-def _doors(cluster: Cluster, clock: Clock, random: Random) -> Iterator[list[Address]]:
-    """Give HAProxy's port of the primary where it is installed, else the nodes' own."""
+def _addresses(cluster: Cluster, clock: Clock, random: Random) -> Iterator[list[Address]]:
+    """Provide HAProxy's port for the primary if HAProxy is installed, else the nodes' ports."""
     if haproxy.program() is None:
         yield [node.pg for node in cluster.nodes]
         return
@@ -156,7 +159,7 @@ def _doors(cluster: Cluster, clock: Clock, random: Random) -> Iterator[list[Addr
 
 
 def _settled_primary(cluster: Cluster) -> str | None:
-    """Return its name, once each node knows that all are well."""
+    """Return the primary's name, once every node sees all members as healthy."""
     views = [view.ask(node.admin, LOOK_S) for node in cluster.nodes]
     is_well = all(
         it.host and it.lag is not None and not it.trouble() for seen in views for it in seen.members

@@ -1,4 +1,4 @@
-"""What must hold: the demo collects it and is judged by it."""
+"""The checks that decide whether the demo has passed."""
 
 from dataclasses import dataclass, field
 
@@ -7,7 +7,7 @@ from phantomdb.demo.output import Output
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One thing that held or did not."""
+    """The result of one check."""
 
     name: str
     holds: bool
@@ -16,17 +16,17 @@ class Check:
 
 @dataclass(slots=True)
 class Checks:
-    """All of them, told as they come."""
+    """Collects results, and prints each as it arrives."""
 
     output: Output
     done: list[Check] = field(default_factory=list)
 
     def add(self, name: str, *, holds: bool, detail: str = "") -> None:
-        """Keep a result and tell it."""
+        """Record and print a result."""
         self.done.append(Check(name, holds, detail))
         self.output.verdict(name, holds=holds, detail=detail)
 
     @property
     def failed(self) -> list[Check]:
-        """Those that did not hold."""
+        """The checks that failed."""
         return [check for check in self.done if not check.holds]

@@ -1,8 +1,8 @@
-"""Loads the tables: INSERTs of 1,000 rows, through the nodes in turn.
+"""Loads the tables with INSERTs of 1,000 rows, through each node in turn.
 
-Each batch goes to the oracle first, which notices a key that comes twice. An INSERT that the
-cluster refuses for a while is tried again. One whose outcome is unknown is tried again too: an
-INSERT is done as a whole or not at all, so a duplicate key then says that the first try was.
+Each batch goes to the oracle first, which detects duplicate keys in the data. An INSERT is retried
+after a temporary error or an unknown outcome. It is atomic, so a duplicate key on the retry means
+that the first attempt committed.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,12 +23,12 @@ from phantomdb.demo.sessions import Connection, Outcome, connect, explain, outco
 
 #: Rows of one INSERT.
 BATCH_ROWS = 1_000
-#: How long one batch is tried for; an election takes a second or two.
+#: How long one batch is retried. An election takes a second or two.
 BATCH_S = 30.0
 #: Between two tries, in seconds.
 AGAIN_S = 0.05
 
-#: Lets time pass; raises `NodeFailed` if a node has ended that should run.
+#: Sleeps, and raises `NodeFailed` if a node exits unexpectedly.
 Watch = Callable[[float], None]
 
 
@@ -84,7 +84,7 @@ class Loader:
 
 
 class BatchWriter:
-    """Writes batches of one table through one node, over a connection that it renews."""
+    """Writes batches of one table through one node, reconnecting as needed."""
 
     def __init__(self, node: NodeProcess, table: Table, watch: Watch, clock: Clock) -> None:
         self._node = node

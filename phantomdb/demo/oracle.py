@@ -1,13 +1,11 @@
-"""A second opinion: the same rows in SQLite, in memory, and a comparison of answers.
+"""Checks the cluster's answers against the same rows in an in-memory SQLite database.
 
-SQLite shares no code, no types and no author with the executor it judges. Where its dialect
-differs, a question brings a text of its own for it; values are compared by what they mean:
+SQLite shares no code with the executor. Where its dialect differs, a question has a separate text
+for it. Rows are compared in order, and values by meaning:
 
-- numbers as numbers: an average is exact here and a double there, so `RELATIVE_ERROR` is allowed;
-- times as text in UTC, as the files write them: SQLite has no type for them;
-- truth as 1 and 0.
-
-Rows are compared in their order, for every question has a complete one.
+- numbers within `RELATIVE_ERROR`, since an average is exact here and a double in SQLite;
+- times as UTC text, since SQLite has no time type;
+- booleans as 1 and 0.
 """
 
 import math
@@ -18,9 +16,9 @@ from decimal import Decimal
 
 from phantomdb.demo.flights import DataDamaged, Row, Table
 
-#: Doubles summed up in another order differ by less.
+#: The tolerance for doubles that were summed in a different order.
 RELATIVE_ERROR = 1e-9
-#: Differences that are shown; the first says most.
+#: The most differences that are shown.
 DIFFERENCES_MAX = 3
 
 #: A value of an answer, as drivers give it.
@@ -36,7 +34,7 @@ class Oracle:
         self._db.execute("PRAGMA case_sensitive_like = ON")
 
     def create(self, table: Table) -> None:
-        """Make a table. Columns get the class of values that their type has, numbers from text."""
+        """Create a table, with the SQLite affinity that matches each column's type."""
         columns = [f"{name} {_class(type_)}" for name, type_ in table.columns]
         self._db.execute(f"CREATE TABLE {table.name} ({', '.join(columns)}, {table.key_clause()})")
 
@@ -63,7 +61,7 @@ class Oracle:
 def differences(
     rows: Sequence[tuple[Value, ...]], expected: Sequence[tuple[Value, ...]]
 ) -> list[str]:
-    """Return in words where two answers differ; nothing if they are the same."""
+    """Describe the differences between two results. An empty list means that they match."""
     found = []
     if len(rows) != len(expected):
         found.append(f"{len(rows)} rows instead of {len(expected)}")

@@ -1,4 +1,4 @@
-"""How the demo speaks to whoever started it; `cli/output.py` does it for terminals."""
+"""The demo's output interface. `cli/output.py` implements it for terminals."""
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
@@ -9,26 +9,26 @@ Cell = object
 
 
 class Output(Protocol):
-    """What is told to people."""
+    """Output for the user."""
 
     def say(self, text: str) -> None:
-        """Tell one line."""
+        """Print one line."""
         ...
 
     def heading(self, text: str) -> None:
-        """Begin a part."""
+        """Print a section heading."""
         ...
 
     def table(
         self, columns: Sequence[str], rows: Sequence[Sequence[Cell]], *, rows_max: int | None = None
     ) -> None:
-        """Show rows, the first `rows_max` and how many there are beyond."""
+        """Print the first `rows_max` rows, and the count of the rest."""
         ...
 
     def verdict(self, name: str, *, holds: bool, detail: str = "") -> None:
-        """Tell whether something holds."""
+        """Print the result of a check."""
         ...
 
     def progress(self, label: str, total: int) -> AbstractContextManager[Callable[[int], None]]:
-        """Show how far a long work is: the function is told of each further step."""
+        """Show a long task's progress. Yields a function that advances it."""
         ...

@@ -1,7 +1,7 @@
-"""What the demo asks: six questions that people ask of such data, and how SQLite is asked the same.
+"""The demo's six queries, with their SQLite equivalents.
 
-Every answer has a complete order. Sorting is by whole numbers and names only: two averages that
-are nearly the same may fall in either order where one side computes in doubles.
+Every result has a total order. Queries sort only by integers and names, because two nearly equal
+averages could sort differently where one side computes in doubles.
 """
 
 from dataclasses import dataclass
@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A query; `for_sqlite` where SQLite writes it in another way, and why it must."""
+    """A query. `for_sqlite` is its text for SQLite, if that differs."""
 
     title: str
     sql: str

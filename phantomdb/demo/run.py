@@ -23,7 +23,7 @@ from phantomdb.demo.sessions import DATABASE, connect, explain
 
 #: Rows of an answer that are shown; all are compared.
 SHOWN_ROWS = 6
-#: Between two looks whether all processes of a kept cluster still run, in seconds.
+#: The interval between checks that a kept cluster's nodes are still running.
 KEEP_LOOK_S = 1.0
 
 
@@ -43,7 +43,7 @@ class Plan:
 
 
 class DemoFailed(PhantomError):
-    """A statement or a connection failed that had to succeed."""
+    """A statement or connection failed unexpectedly."""
 
 
 class Demo:
@@ -57,10 +57,10 @@ class Demo:
         self._checks = Checks(output)
 
     def run(self) -> list[Check]:
-        """Do everything and return what did not hold.
+        """Run the demo, and return the checks that failed.
 
-        Raises `DataMissing` and other errors for what kept it from being tried. The processes are
-        ended in any case; a directory of its own is kept after a failure, for its logs.
+        Raises `DataMissing` or another error if the demo could not run. All processes are always
+        stopped. After a failure, a temporary directory is kept for its logs.
         """
         plan, output = self._plan, self._output
         start_ns = self._clock.monotonic_ns()

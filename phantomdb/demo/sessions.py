@@ -1,7 +1,6 @@
-"""Connections of the demo: psycopg, one statement at a time, each its own transaction.
+"""The demo's psycopg connections, in autocommit mode.
 
-What became of a statement that failed is told by `outcome`: the demo counts nothing as done or as
-not done that the server did not say.
+`outcome` classifies a failed statement, so that the demo assumes no more than the server said.
 """
 
 from enum import Enum
@@ -11,7 +10,7 @@ from psycopg.rows import TupleRow
 
 from phantomdb.base.world import Address
 
-#: The one database that there is.
+#: The default database.
 DATABASE = "postgres"
 #: A statement that takes longer is ended by the server; loads and questions take far less.
 STATEMENT_TIMEOUT_S = 60
@@ -20,14 +19,14 @@ CONNECT_TIMEOUT_S = 10
 
 Connection = psycopg.Connection[TupleRow]
 
-#: The server says that it does not know: 40003; it ends the session: 57P01, 57P02.
+#: The outcome is unknown (40003), or the server ended the session (57P01, 57P02).
 _UNKNOWN_STATES = frozenset({"40003", "57P01", "57P02"})
-#: Somebody else was first, no leader yet, no quorum yet: worth another try.
+#: A conflict, no leader or no quorum: worth a retry.
 _RETRY_STATES = frozenset({"40001", "57P03", "25006"})
 
 
 class Outcome(Enum):
-    """What is known of a statement that failed."""
+    """The known effect of a failed statement."""
 
     REFUSED = "nothing was done"
     RETRY = "nothing was done, and it may go better soon"
@@ -50,10 +49,9 @@ def connect(address: Address, *, statement_timeout_s: int = STATEMENT_TIMEOUT_S)
 
 
 def outcome(error: psycopg.Error, connection: Connection | None) -> Outcome:
-    """Return what became of the statement that `error` ended; without a connection, of connecting.
+    """Classify a failed statement, or a failed connection attempt if `connection` is `None`.
 
-    An error of the driver itself, without a SQLSTATE, means that the connection was lost while an
-    answer was due; so does any error after which the connection is gone.
+    The outcome is unknown if the error has no SQLSTATE, or if the connection was lost.
     """
     if connection is None:
         return Outcome.RETRY

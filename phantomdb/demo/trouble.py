@@ -1,14 +1,13 @@
-"""The trouble: a leader is killed while somebody writes.
+"""The kill-leader demo: the rows' leader gets SIGKILL during writes.
 
-One writer inserts numbered rows, one statement at a time, through a node that stays. In the middle
-the leader of the rows' group gets SIGKILL. The writer never repeats a number: each is acknowledged,
-refused or unknown, and stays what it was. Then
+One writer inserts numbered rows through a surviving node. It never repeats a number, so each is
+acknowledged, refused or unknown. Afterwards:
 
-- what was acknowledged must be there, and what was refused must not; unknown is either;
-- the killed node, started again on its directory, must catch up;
+- acknowledged rows must exist and refused ones must not, while unknown ones may;
+- the killed node must catch up after its restart;
 - every node must show the same rows.
 
-The gap is the longest time between two acknowledgements: what the writer noticed of it all.
+The gap is the longest time between two acknowledgements: the outage that the writer saw.
 """
 
 from collections.abc import Sequence
@@ -34,9 +33,9 @@ WRITES = 500
 RECOVER_S = 60.0
 #: How long the killed node may take to catch up.
 CATCH_UP_S = 60.0
-#: Between two tries of what is refused, and two looks at a node, in seconds.
+#: The interval between retries, and between polls of a node.
 AGAIN_S = 0.02
-#: How long an admin door may take to answer.
+#: The timeout of a request to the admin API.
 LOOK_S = 2.0
 
 _CREATE = "CREATE TABLE demo_writes (n int8 PRIMARY KEY, sent timestamptz NOT NULL)"
@@ -45,12 +44,12 @@ _READ = "SELECT n FROM demo_writes ORDER BY n"
 
 
 class NoRecovery(PhantomError):
-    """The cluster did not become what it must become in time."""
+    """The cluster did not recover in time."""
 
 
 @dataclass(slots=True)
 class Writes:
-    """What became of each number, and when acknowledgements came."""
+    """The outcome of each numbered write, and the times of acknowledgements."""
 
     acknowledged: list[int] = field(default_factory=list)
     unknown: list[int] = field(default_factory=list)
@@ -69,7 +68,7 @@ class Writes:
         return max((later - sooner for sooner, later in pairs), default=0) / 1e9
 
     def wrong(self, there: Sequence[int]) -> list[str]:
-        """Return in words what rows that were read say against this history."""
+        """Describe how the rows that were read contradict these outcomes."""
         lost = set(self.acknowledged) - set(there)
         ghosts = set(there) - set(self.acknowledged) - set(self.unknown)
         twice = len(there) - len(set(there))
@@ -197,7 +196,7 @@ def _leader(cluster: Cluster, clock: Clock) -> NodeProcess:
 def _restart(
     cluster: Cluster, node: NodeProcess, output: Output, checks: Checks, clock: Clock
 ) -> None:
-    """Start a killed node on its directory and ports and wait until it misses nothing."""
+    """Restart a killed node, and wait until it has caught up."""
     asked = next(other for other in cluster.nodes if other is not node)
     start_ns = clock.monotonic_ns()
     node.start()

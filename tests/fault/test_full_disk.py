@@ -152,7 +152,7 @@ def test_a_follower_with_a_full_disk_disturbs_nobody_and_catches_up(
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_where_no_majority_has_room_writes_are_refused_and_reads_go_on(tmp_path: Path) -> None:
+def test_where_no_majority_has_space_writes_are_refused_and_reads_go_on(tmp_path: Path) -> None:
     ledger = Ledger()
     with disks_and_cluster(tmp_path) as (disks, cluster):
         with Clients(cluster, ledger):

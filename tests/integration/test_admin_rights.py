@@ -45,7 +45,7 @@ PATHS = {
         "DELETE /v1/tokens",
     ],
 }
-VERBS = {
+COMMANDS = {
     "monitor": ["decision list", "decision explain"],
     "operator": [
         "ha switchover --yes",
@@ -142,20 +142,22 @@ def test_each_path_is_refused_to_all_but_its_roles(guarded: Guarded) -> None:
     assert guarded.audit() == before
 
 
-def test_each_verb_is_refused_likewise(guarded: Guarded) -> None:
+def test_each_command_is_refused_likewise(guarded: Guarded) -> None:
     api = ["--address", str(guarded.stranger.address), "--certs", str(guarded.stranger.certs)]
-    for first, verbs in VERBS.items():
+    for first, commands in COMMANDS.items():
         too_low = guarded.tokens[ROLES[ROLES.index(first) - 1]]
-        for verb in verbs:
+        for command in commands:
             for token, code in (
                 ("", "28P01"),
                 (guarded.tokens["late"], "28P01"),
                 (too_low, "42501"),
             ):
-                ran = CliRunner().invoke(main, verb.split() + api, env={"PHANTOMDB_TOKEN": token})
-                assert (ran.exit_code, code in ran.output) == (3, True), (verb, ran.output)
-    for verb in ("audit", "token list", "decision list", "node list", "node show n1"):
-        ran = CliRunner().invoke(main, [*verb.split(), *api, "--user", "admin"], input=PASSWORD)
+                ran = CliRunner().invoke(
+                    main, command.split() + api, env={"PHANTOMDB_TOKEN": token}
+                )
+                assert (ran.exit_code, code in ran.output) == (3, True), (command, ran.output)
+    for command in ("audit", "token list", "decision list", "node list", "node show n1"):
+        ran = CliRunner().invoke(main, [*command.split(), *api, "--user", "admin"], input=PASSWORD)
         assert ran.exit_code == 0, ran.output
 
 

@@ -1,6 +1,6 @@
 """Invalid peers: strangers, forged messages, earlier incarnations and copies of a directory.
 
-A node is told by name why it is not wanted, nothing of a wrong frame is believed, and the others
+A node is told by name why it is not wanted, an invalid frame is discarded whole, and the others
 serve on. Two processes of one identity are the worst: they would vote twice, so one must end.
 """
 
@@ -205,7 +205,7 @@ class Forged:
             self.streams[stream] = _taken_in(node, founding, link, stream, hlc)
 
     def frame(self, kind: int, content: bytes) -> bytes:
-        """Return a frame that the node has to believe, with one section."""
+        """Return a frame that the node must accept, with one section."""
         return frame(self._header, struct.pack("<BI", kind, len(content)) + content)
 
     def __enter__(self) -> Self:
@@ -246,7 +246,7 @@ def test_sections_of_garbage_in_a_good_frame_do_no_harm(bereft: Cluster) -> None
     assert serves(nodes)
 
 
-def test_a_good_frame_of_a_forged_peer_is_believed(bereft: Cluster) -> None:
+def test_a_good_frame_of_a_forged_peer_is_accepted(bereft: Cluster) -> None:
     """Or the tests above would show nothing."""
     node, away = bereft.nodes[0], bereft.nodes[2]
     told = messages.encode(DiskReport(is_short=False, free=4321, total=9999, reserve=1))

@@ -74,7 +74,7 @@ def wait_decided(node: NodeProcess, what: str, why: str) -> None:
 
 
 def command(node: NodeProcess, *words: str, **variables: str) -> subprocess.CompletedProcess[str]:
-    """Run a verb of `phantomdb` at a node's listener, with these variables alone."""
+    """Run a `phantomdb` command against a node's admin API, with these variables alone."""
     whole = [sys.executable, "-P", "-m", "phantomdb", *words, "--address", str(node.admin)]
     return subprocess.run(
         whole, check=False, capture_output=True, text=True, env=variables, input=""

@@ -39,7 +39,7 @@ class SmallDisk:
         return disk.f_bavail * disk.f_frsize
 
     def fill(self, *, leave: int) -> None:
-        """Take room until no more than `leave` bytes are free; 0 is to the last block."""
+        """Fill the disk until no more than `leave` bytes are free; 0 is to the last block."""
         with self._ballast.open("ab") as ballast:
             while (surplus := self.free - leave) > 0:
                 try:
@@ -53,7 +53,7 @@ class SmallDisk:
                     raise
 
     def empty(self) -> None:
-        """Give the room back."""
+        """Free the space again."""
         self._ballast.unlink()
 
 

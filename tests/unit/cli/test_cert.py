@@ -63,11 +63,11 @@ def test_what_is_printed_is_what_is_typed_next(certs: Path):
 
 
 def test_nothing_is_overwritten(certs: Path):
-    verbs = [["authority"], ["node", "n1", "--host", "a"], ["client", "alice"]]
-    for verb in verbs:
-        run(*verb, "--certs", str(certs))
+    commands = [["authority"], ["node", "n1", "--host", "a"], ["client", "alice"]]
+    for command in commands:
+        run(*command, "--certs", str(certs))
         before = {path: path.read_bytes() for path in certs.rglob("*") if path.is_file()}
-        told = run(*verb, "--certs", str(certs))
+        told = run(*command, "--certs", str(certs))
         assert told.exit_code == 3
         assert "already exists" in told.output
         assert {path: path.read_bytes() for path in certs.rglob("*") if path.is_file()} == before

@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from phantomdb.cli import demo as verb
+from phantomdb.cli import demo as module
 from phantomdb.cli.demo import demo
 from phantomdb.demo import flights, run
 from phantomdb.demo.check import Check
@@ -59,7 +59,7 @@ def test_missing_data_is_refused_with_the_way_to_get_it(monkeypatch: pytest.Monk
 
 
 def test_a_missing_driver_is_refused_with_the_way_to_get_it(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(verb, "find_spec", lambda _: None)
+    monkeypatch.setattr(module, "find_spec", lambda _: None)
     result = CliRunner().invoke(demo, [])
     assert result.exit_code == 3
     assert "pip install '.[demo]'" in result.stderr

@@ -30,7 +30,7 @@ class Neighbourhood:
         self.nodes: dict[Address, Starting] = {}
         #: Those who speak another protocol.
         self.strangers: set[Address] = set()
-        #: Those whose certificates are not believed, and why.
+        #: Those whose certificates are rejected, and why.
         self.distrusted: dict[Address, str] = {}
 
     async def ask(self, address: Address, message: Message) -> Message:
@@ -115,7 +115,7 @@ async def test_a_node_alone_is_a_cluster_of_one(
     assert [m[0] for m in the_form(node).members] == [1]
 
 
-async def test_a_node_that_is_not_believed_is_waited_for_by_that_name(
+async def test_a_node_that_is_rejected_is_waited_for_by_that_name(
     autojump_clock: MockClock,
 ) -> None:
     network = Neighbourhood()

@@ -122,8 +122,8 @@ def test_a_link_has_both_streams_of_one_name(fixture: Fixture) -> None:
     assert fixture.greet(hello(1, 0, features=5)) is None
     said = fixture.core.said.copy()
     assert fixture.adopted() == [(1, 1, 1), (2, 1, 0)]
-    for verb, _, peer, link, stream, answer in said:
-        assert (verb, peer, link) == ("adopt", (1, 1, 5), NAME)
+    for command, _, peer, link, stream, answer in said:
+        assert (command, peer, link) == ("adopt", (1, 1, 5), NAME)
         own = messages.decode(answer)
         assert isinstance(own, Hello)
         assert (own.node, own.link, own.stream, own.features) == (2, NAME, stream, FEATURES)

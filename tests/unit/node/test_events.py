@@ -17,13 +17,13 @@ class Told:
     def __init__(self) -> None:
         self.did: list[tuple[str, object]] = []
 
-    def who(self, name: str, *verbs: str) -> Any:
-        """Return somebody who can be told by these verbs."""
+    def who(self, name: str, *commands: str) -> Any:
+        """Return somebody who can be told by these commands."""
 
         def tell(what: object) -> None:
             self.did.append((name, what))
 
-        return SimpleNamespace(**dict.fromkeys(verbs, tell))
+        return SimpleNamespace(**dict.fromkeys(commands, tell))
 
 
 @pytest.fixture
@@ -96,7 +96,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
 
 
 @pytest.mark.parametrize(("dialled", "whence"), [(True, "to"), (False, "from")])
-def test_nodes_that_do_not_believe_each_other_are_a_line(
+def test_nodes_that_reject_each_other_are_a_line(
     told: Told,
     caplog: pytest.LogCaptureFixture,
     dialled: bool,  # noqa: FBT001 - pytest gives it by name
