@@ -7,6 +7,7 @@ connection; 4 the outcome is unknown; 130 interrupted.
 import functools
 import json
 import logging
+import math
 import os
 import signal
 import sys
@@ -95,6 +96,8 @@ def work(*, module: str, dsn: str, lease: float, concurrency: int, grace: float)
 
     MODULE is a module's name or the path of a .py file. Start as many workers as you like.
     """
+    if math.isnan(lease + grace):  # A range of click lets it pass.
+        raise click.UsageError("--lease and --grace must be numbers")
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: _exit_now())  # Nothing is claimed yet.
     with _errors():

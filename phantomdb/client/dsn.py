@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
+from psycopg.rows import TupleRow
 
 from phantomdb.base.world import Address
 
@@ -45,10 +46,20 @@ def parse(
     return hosts, parameters
 
 
-def to_parameters(hosts: Sequence[Host]) -> dict[str, str]:
-    """Return the libpq parameters that try `hosts` in order."""
+def conninfo(hosts: Sequence[Host], parameters: Mapping[str, str]) -> str:
+    """Return the connection string that tries `hosts` in order."""
     columns = zip(Host._fields, zip(*hosts, strict=True), strict=True)
-    return {field: ",".join(column) for field, column in columns if any(column)}
+    lists = {field: ",".join(column) for field, column in columns if any(column)}
+    return psycopg.conninfo.make_conninfo("", **parameters, **lists)
+
+
+def host_of(connection: psycopg.Connection[TupleRow], hosts: Sequence[Host]) -> Host | None:
+    """Return the entry of `hosts` that a connection has reached."""
+    name, port = connection.pgconn.host.decode(), connection.pgconn.port.decode()
+    for host in hosts:
+        if name == (host.host or host.hostaddr) and host.port in ("", port):
+            return host
+    return None
 
 
 def _from_addresses(text: str) -> str:

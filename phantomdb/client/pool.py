@@ -13,11 +13,11 @@ import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 import psycopg
-from psycopg.rows import TupleRow
+from psycopg.pq import TransactionStatus
+from psycopg.rows import TupleRow, tuple_row
 from psycopg_pool import ConnectionPool
 
 from phantomdb.client import dsn
@@ -36,6 +36,32 @@ RECONNECT_S = 1.0
 class Connection(psycopg.Connection[TupleRow]):
     """A pooled connection. The library begins and ends its transactions."""
 
+    #: The entry of the DSN that this connection reached.
+    node: Host | None = None
+    is_severed = False
+    #: A duplicate of the socket, for other threads: libpq may close its descriptor at any time.
+    _duplicate: socket.socket | None = None
+    _duplicate_lock = threading.Lock()
+
+    def attach(self, node: Host | None) -> None:
+        """Prepare a new connection for the watchdog."""
+        self.node = node
+        self._duplicate = socket.socket(fileno=socket.dup(self.fileno()))
+
+    def sever(self) -> None:
+        """Make the current and all later statements fail. Any thread may call this."""
+        with self._duplicate_lock, suppress(OSError):
+            self.is_severed = True
+            if self._duplicate is not None:
+                self._duplicate.shutdown(socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        """Close the connection and the duplicate of its socket."""
+        super().close()
+        with self._duplicate_lock:
+            if self._duplicate is not None:
+                self._duplicate.close()
+
     def commit(self) -> NoReturn:
         """Refuse: a function that has committed half of its work cannot be retried."""
         raise psycopg.ProgrammingError("do not call commit(): return from the function to commit")
@@ -45,19 +71,11 @@ class Connection(psycopg.Connection[TupleRow]):
         raise psycopg.ProgrammingError("do not call rollback(): raise an exception to roll back")
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class _Loan:
-    """A borrowed connection, as the watchdog sees it."""
+class _Loan(NamedTuple):
+    """When a connection was borrowed, and until when."""
 
-    #: A duplicate of the connection's socket: libpq may close its own descriptor at any time.
-    duplicate: socket.socket
-    host: Host | None
     since: float
     deadline: float
-
-    def sever(self) -> None:
-        with suppress(OSError):
-            self.duplicate.shutdown(socket.SHUT_RDWR)
 
 
 class Pool:
@@ -67,18 +85,15 @@ class Pool:
         self._hosts = list(hosts)
         self._parameters = dict(parameters)
         self._lock = threading.Lock()
-        self._loans: set[_Loan] = set()
+        self._loans: dict[Connection, _Loan] = {}
         self._probes: dict[Host, threading.Thread] = {}
         self._drained_at = 0.0
         self._closed = threading.Event()
-        # The pool connects in the background and would report a wrong password as a timeout.
-        with psycopg.connect(self._conninfo(hosts)) as first:
-            reached = self._host_of(first)
-        self._hosts.sort(key=lambda host: host != reached)
         self._pool = ConnectionPool(
-            lambda: self._conninfo(self._hosts),
+            lambda: dsn.conninfo(self._hosts, parameters),
             connection_class=Connection,
             kwargs={"autocommit": True},
+            configure=lambda connection: connection.attach(dsn.host_of(connection, hosts)),
             min_size=1,
             max_size=size,
             open=True,
@@ -107,24 +122,21 @@ class Pool:
         wait_s = min(deadline - time.monotonic(), threading.TIMEOUT_MAX)
         connection = self._pool.getconn(wait_s)
         try:
-            with socket.socket(fileno=socket.dup(connection.fileno())) as duplicate:
-                loan = _Loan(duplicate, self._host_of(connection), time.monotonic(), deadline)
-                with self._lock:
-                    self._loans.add(loan)
-                try:
-                    yield connection
-                finally:
-                    _roll_back(connection)
-                    with self._lock:
-                        self._loans.remove(loan)
-                    if connection.broken and time.monotonic() < deadline:
-                        self.avoid(loan.host)
+            with self._lock:
+                self._loans[connection] = _Loan(time.monotonic(), deadline)
+            yield connection
         finally:
-            self._pool.putconn(connection)
-
-    def avoid_node_of(self, connection: Connection) -> None:
-        """Prefer other nodes to the one that an open connection goes to."""
-        self.avoid(self._host_of(connection))
+            try:
+                _roll_back(connection)
+            finally:
+                with self._lock:
+                    del self._loans[connection]
+                if connection.broken and not connection.is_severed:
+                    self.avoid(connection.node)
+                if connection.is_severed or not _is_reusable(connection):
+                    connection.close()
+                connection.row_factory, connection.cursor_factory = tuple_row, psycopg.Cursor
+                self._pool.putconn(connection)
 
     def avoid(self, failed: Host | None) -> None:
         """Move a node to the end of the list, and replace the pool's connections."""
@@ -135,24 +147,15 @@ class Pool:
             self._drained_at = time.monotonic()
         self._pool.drain()
 
-    def _conninfo(self, hosts: Sequence[Host]) -> str:
-        return psycopg.conninfo.make_conninfo("", **self._parameters, **dsn.to_parameters(hosts))
-
-    def _host_of(self, connection: psycopg.Connection[TupleRow]) -> Host | None:
-        name, port = connection.pgconn.host.decode(), connection.pgconn.port.decode()
-        for host in self._hosts:
-            if name == (host.host or host.hostaddr) and host.port in ("", port):
-                return host
-        return None
-
     def _watch(self) -> None:
         while not self._closed.wait(WATCH_S):
-            now = time.monotonic()
+            now, slow = time.monotonic(), set[Host | None]()
             with self._lock:
-                for loan in self._loans:
+                for connection, loan in self._loans.items():
                     if now >= loan.deadline:
-                        loan.sever()
-                slow = {loan.host for loan in self._loans if now >= loan.since + PROBE_AFTER_S}
+                        connection.sever()
+                    if now >= min(loan.since + PROBE_AFTER_S, loan.deadline):
+                        slow.add(connection.node)
             # With a single node there is nowhere else to go.
             for host in self._hosts if len(self._hosts) > 1 else ():
                 probe = self._probes.get(host)
@@ -164,22 +167,26 @@ class Pool:
     def _probe(self, host: Host) -> None:
         """Tell a slow statement from a frozen node, which does not answer a new connection."""
         try:
-            psycopg.connect(self._conninfo([host])).close()
+            psycopg.connect(dsn.conninfo([host], self._parameters)).close()
         except psycopg.errors.ConnectionTimeout:
             self.avoid(host)
             with self._lock:
-                for loan in self._loans:
-                    if loan.host == host:
-                        loan.sever()
+                for connection in self._loans:
+                    if connection.node == host:
+                        connection.sever()
         except psycopg.Error:
             pass  # A refusal is an answer, and connections to a dead node fail by themselves.
         self._closed.wait(PROBE_AFTER_S)
 
 
 def _roll_back(connection: Connection) -> None:
-    status = psycopg.pq.TransactionStatus
-    if connection.pgconn.transaction_status in (status.INTRANS, status.INERROR):
+    if connection.pgconn.transaction_status in (
+        TransactionStatus.INTRANS,
+        TransactionStatus.INERROR,
+    ):
         with suppress(psycopg.Error):
             connection.execute("ROLLBACK", prepare=False)
-    if connection.pgconn.transaction_status not in (status.IDLE, status.UNKNOWN):
-        connection.close()
+
+
+def _is_reusable(connection: Connection) -> bool:
+    return connection.autocommit and connection.pgconn.transaction_status == TransactionStatus.IDLE

@@ -64,7 +64,11 @@ class Client:
     def __init__(self, dsn: str | Sequence[str], *, pool_size: int = 16, **parameters: str) -> None:
         if type(pool_size) is not int or pool_size < 1:
             raise ValueError(f"pool_size must be a positive integer, not {pool_size!r}")
-        self.pool = Pool(*dsns.parse(dsn, parameters), pool_size)
+        hosts, shared = dsns.parse(dsn, parameters)
+        # The pool connects in the background and would report a wrong password as a timeout.
+        with psycopg.connect(dsns.conninfo(hosts, shared)) as first:
+            reached = dsns.host_of(first, hosts)
+        self.pool = Pool(sorted(hosts, key=lambda host: host != reached), shared, pool_size)
 
     def __enter__(self) -> Self:
         """Return the client itself."""
@@ -223,7 +227,7 @@ class Call(Generic[T]):
             if committing and (connection.broken or code.startswith(_UNCERTAIN)):
                 self._in_doubt = committing
             elif _has_no_leader(error) and not connection.closed:
-                self._pool.avoid_node_of(connection)
+                self._pool.avoid(connection.node)
             elif not connection.broken and code not in _CONFLICTS:
                 raise
             return error

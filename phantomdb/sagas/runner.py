@@ -21,7 +21,7 @@ from psycopg.pq import PipelineStatus, TransactionStatus
 
 from phantomdb.client.errors import OutcomeUnknown
 from phantomdb.client.pool import Connection, Pool
-from phantomdb.client.transactions import Call, check_open, is_transient
+from phantomdb.client.transactions import Call, check_open, execute, is_transient
 from phantomdb.sagas import machine, payload, store
 from phantomdb.sagas.definition import Refused, Saga, Step
 from phantomdb.sagas.machine import OPEN, Progress
@@ -33,6 +33,8 @@ T = TypeVar("T")
 ERROR_CHARACTERS_MAX = 2_000
 #: Pauses between attempts vary by this fraction, so that sagas which failed together spread out.
 JITTER = 0.2
+#: The pause before an interrupted step runs again, in seconds.
+INTERRUPTED_S = 0.1
 #: Conflicts are no failures of a step, but an endless series of them should be visible.
 RETRIES_PER_WARNING = 20
 
@@ -61,6 +63,10 @@ class _StepFailed(Exception):
     """Carries an exception of the application, its `__cause__`, past the transaction's retries."""
 
 
+class _Interrupted(Exception):
+    """A conflict or a failover ended an attempt, which does not count as a failure."""
+
+
 class Runner:
     """The owner of one claim."""
 
@@ -72,7 +78,7 @@ class Runner:
         #: Whether this runner marked the current step as begun and has not called it yet.
         self._is_first = False
         self._begin = store.begin(context.lease_s)
-        #: The connection of the database step that is running, and the lock of this attribute.
+        #: The connection of the step that is running, and the lock of this attribute.
         self._connection: Connection | None = None
         self._connection_lock = threading.Lock()
 
@@ -84,6 +90,9 @@ class Runner:
             try:
                 self._advance()
             except (Fenced, OutcomeUnknown):
+                self._reload()
+            except _Interrupted:
+                self._context.stopping.wait(INTERRUPTED_S)
                 self._reload()
 
     def ping(self) -> None:
@@ -129,12 +138,22 @@ class Runner:
                 self._write(self._after_failure(failed.__cause__ or failed, is_first=is_first))
 
     def _run_external(self) -> None:
+        lent: list[Connection] = []
         with ExitStack() as stack:
+
+            def connect() -> Connection:
+                connection = stack.enter_context(self._context.pool.borrow(math.inf))
+                lent.append(connection)
+                # The step may open a transaction of its own. The pool is the worker's alone.
+                execute(connection, f"SET {store.idle_timeout(self._context.lease_s)}")
+                stack.enter_context(self._pinged(connection))
+                return connection
+
             try:
-                result = self._invoke(
-                    lambda: stack.enter_context(self._context.pool.borrow(math.inf))
-                )
+                result = self._invoke(connect)
             except BaseException as error:
+                if any(is_transient(error, connection) for connection in lent):
+                    raise _Interrupted from error
                 raise _StepFailed from error
         self._write(self._after_success(result))
 
@@ -145,7 +164,7 @@ class Runner:
         def attempt(connection: Connection) -> _Move:
             retries = next(tries)
             if retries and (self._context.stopping.is_set() or self._left_s(progress) <= 0):
-                raise Fenced  # Conflicts are retried without limit; let `_advance` decide again.
+                raise _Interrupted  # `Call` retries without limit; let `_advance` decide again.
             if retries and not retries % RETRIES_PER_WARNING:
                 self._log(logging.WARNING, f"{retries} conflicts or lost connections in one step")
             try:

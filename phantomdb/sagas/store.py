@@ -60,15 +60,17 @@ class Fenced(Exception):
     """The saga's epoch or revision has changed since it was read."""
 
 
-def begin(idle_s: float) -> str:
-    """Return the statement that begins a transaction which ends if its client freezes.
+def idle_timeout(idle_s: float) -> str:
+    """Return the setting that ends the transaction of a frozen client.
 
-    Without the timeout, a frozen process would keep its row locks and block its successor.
+    Without it, a frozen process would keep its row locks and block its successor.
     """
-    return (
-        "BEGIN ISOLATION LEVEL READ COMMITTED; "
-        f"SET LOCAL idle_in_transaction_session_timeout = {math.ceil(idle_s * 1_000)}"
-    )
+    return f"idle_in_transaction_session_timeout = {math.ceil(idle_s * 1_000)}"
+
+
+def begin(idle_s: float) -> str:
+    """Return the statement that begins a transaction under `idle_timeout`."""
+    return f"BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL {idle_timeout(idle_s)}"
 
 
 def insert(

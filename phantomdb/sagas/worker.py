@@ -31,6 +31,7 @@ POLL_MIN_S, POLL_MAX_S = 0.01, 0.2
 CLAIM_MAX = 32
 #: Connections that a worker needs beside those of its steps, for claims and renewals.
 SPARE_CONNECTIONS = 4
+LEASE_MAX_S = 86_400
 #: Renewals in the time of one lease: two in a row may fail.
 RENEWALS = 3
 #: How long a claim or a renewal is retried, in seconds.
@@ -153,8 +154,8 @@ def in_background(
     pool: Pool, sagas: Sequence[Saga], *, lease_s: float, concurrency: int
 ) -> Iterator[None]:
     """Run a worker in a thread, with connections of its own. Leaving waits for running steps."""
-    if not (lease_s > 0 and concurrency >= 1):
-        raise ValueError(f"lease_s and concurrency must be positive, not {lease_s}, {concurrency}")
+    if not (0 < lease_s <= LEASE_MAX_S and concurrency >= 1):
+        raise ValueError("concurrency must be positive, and lease_s too, up to a day")
     tokens: queue.SimpleQueue[trio.lowlevel.TrioToken] = queue.SimpleQueue()
     with closing(pool.sibling(concurrency + SPARE_CONNECTIONS)) as own:
         worker = Worker(own, sagas, lease_s=lease_s, concurrency=concurrency)

@@ -154,6 +154,12 @@ def test_a_read_cannot_write_and_leaves_no_settings(db):
     assert all(db.read(settings) != [("nearest",)] for _ in range(4))
 
 
+def test_a_row_factory_does_not_stay_on_the_pooled_connection(node):
+    with phantomdb.connect(dsn_of([node]), pool_size=1) as db:
+        db.run(lambda it: setattr(it, "row_factory", psycopg.rows.dict_row))
+        assert db.run(lambda it: it.execute("SELECT 1").fetchone()).value == (1,)
+
+
 def test_a_stale_read_on_a_follower_sees_the_commit_of_its_token(shared_cluster):
     leader = leader_of(shared_cluster, ROWS_GROUP)
     follower = next(node for node in shared_cluster.nodes if node is not leader)

@@ -233,6 +233,16 @@ def test_lost_commits_repeat_no_effect(node, dsn, db, cut):
     assert (effects(db), cutter.cuts) == ("a b -b -a", [])
 
 
+@pytest.mark.parametrize("steps", ["a", "ax"])
+def test_a_lost_connection_is_no_failed_attempt(db, steps):
+    def lose_connection(step):
+        db.read("SELECT pg_terminate_backend(%s)", [step.db.info.backend_pid])
+        step.db.execute("SELECT 1")
+
+    assert finish(db, make(steps, {"a": [lose_connection] * 3})).state() == "done"
+    assert db.read("SELECT event FROM phantom_saga.step") == [("done",)]
+
+
 def test_a_stopping_worker_finishes_its_step_and_hands_the_saga_over(db):
     inside = threading.Event()
     saga = make("a b", {"a": [lambda _: (inside.set(), time.sleep(1))]})
