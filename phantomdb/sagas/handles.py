@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 KEY_BYTES_MAX = 1_024
 #: `wait` looks again after half of the time that it has waited, within these bounds, in seconds.
-POLL_MIN_S, POLL_MAX_S = 0.02, 0.5
+POLL_MIN_S, POLL_MAX_S = 0.05, 0.5
 #: Part of the stored format: a saga's id is the UUID of its name and key in this namespace.
 _NAMESPACE = uuid.UUID("6f1c2b0e-5d47-4c0b-9a53-7e1d8c3f40a2")
 
