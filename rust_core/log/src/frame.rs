@@ -192,6 +192,11 @@ impl Framing {
         frames.any(|frame| frame.durable > lost)
     }
 
+    /// The offset below which the file was durable when the frame at `at` was made.
+    pub fn durable_before(&self, bytes: &[u8], at: u64) -> u64 {
+        self.frame(bytes, at).map_or(0, |frame| frame.durable.0.saturating_sub(self.base.0).min(at))
+    }
+
     /// Whether a frame stands at or behind `from`. What the file held in an earlier life is none.
     pub fn is_entered(&self, bytes: &[u8], from: u64) -> bool {
         self.marks(bytes, from).any(|at| self.frame(bytes, at).is_some())

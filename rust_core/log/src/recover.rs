@@ -10,8 +10,9 @@
 //!   addresses lie before the log's end.
 //! - `*.tmp` are files that have no place in the log; they are removed.
 //!
-//! What was read may come from the page cache alone, if a process was killed and the machine was not;
-//! so the last segment is synced in any case before the open says what the log holds.
+//! What was read may exist in the page cache alone, if the process ended and the machine did not. A sync
+//! is not enough to make it durable: after a failed one, Linux marks the unwritten pages clean. So the tail
+//! of the last segment is written again and synced before the open reports what the log holds.
 //!
 //! A crash during any of this leaves a log that recovers to the same answer.
 
@@ -178,11 +179,17 @@ impl Recovery<'_> {
         self.index
             .segments
             .insert(header.base, Segment::new(number, header.base, Some(file.clone())));
-        let end = match self.records(&framing, &bytes, &path)? {
+        let (stop, last_at) = self.records(&framing, &bytes, &path)?;
+        let durable = framing.durable_before(&bytes, last_at).max(FILE_HEADER);
+        let rewrite_tail = |end: u64| {
+            write_all_at(&*file, &bytes[durable as usize..end as usize], durable)
+                .map_err(|e| failed("write", &path, &e))?;
+            file.sync_data().map_err(|e| failed("sync", &path, &e))
+        };
+        let end = match stop {
             Stop::Trailer(end) => {
                 if is_last {
-                    // A process that was killed may have written it without the sync behind it.
-                    file.sync_data().map_err(|e| failed("sync", &path, &e))?;
+                    rewrite_tail(end)?;
                 }
                 end
             }
@@ -193,6 +200,7 @@ impl Recovery<'_> {
                 }
                 let torn = framing.last_sign(&bytes, bad).unwrap_or(end);
                 self.outcome.recovered.cut_bytes += torn.saturating_sub(end);
+                rewrite_tail(end)?;
                 seal(&*file, &framing, end).map_err(|e| failed("seal", &path, &e))?
             }
         };
@@ -220,16 +228,17 @@ impl Recovery<'_> {
         wrong.map_or(Ok(()), |what| Err(Error::Corruption { file, offset: 0, what }))
     }
 
-    fn records(&mut self, framing: &Framing, bytes: &[u8], path: &Path) -> Result<Stop> {
-        let mut at = FILE_HEADER;
+    /// Reads a segment's records. Returns why they end, and the offset of the last one.
+    fn records(&mut self, framing: &Framing, bytes: &[u8], path: &Path) -> Result<(Stop, u64)> {
+        let (mut at, mut last_at) = (FILE_HEADER, FILE_HEADER);
         loop {
             let record = match framing.decode(bytes, at) {
                 Found::Record(record) => record,
-                Found::End => return Ok(Stop::At { bad: at, end: at }),
-                Found::Bad(bad) => return Ok(Stop::At { bad, end: at }),
+                Found::End => return Ok((Stop::At { bad: at, end: at }, last_at)),
+                Found::Bad(bad) => return Ok((Stop::At { bad, end: at }, last_at)),
             };
             if record.kind == codec::TRAILER {
-                return Ok(Stop::Trailer(record.end));
+                return Ok((Stop::Trailer(record.end), record.at));
             }
             let refuse =
                 |what| Error::Corruption { file: path.to_owned(), offset: record.at, what };
@@ -250,7 +259,7 @@ impl Recovery<'_> {
                 }
             }
             self.index.shrink_cache(Lsn(u64::MAX));
-            at = record.end;
+            (at, last_at) = (record.end, record.at);
         }
     }
 }
@@ -262,10 +271,9 @@ enum Stop {
     At { bad: u64, end: u64 },
 }
 
-/// Ends a segment at `at`; returns the offset behind the trailer.
+/// Ends a segment at `at`; returns the offset behind the trailer. All before `at` must be durable, because
+/// the trailer says so.
 fn seal(file: &dyn VfsFile, framing: &Framing, at: u64) -> io::Result<u64> {
-    // The trailer says that all before it is durable; after a kill without a crash it may not be yet.
-    file.sync_data()?;
     let mut bytes = Vec::new();
     framing.encode(&mut bytes, at, Lsn(framing.base.0 + at), codec::TRAILER, &[]);
     write_all_at(file, &bytes, at)?;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use phantom_base::sqlstate;
-use phantom_log::{Entry, Error, Level, Record, Stream};
+use phantom_log::{Entry, Error, Level, Log, Record, Stream};
 use phantom_vfs::{Crash, FaultScript, SimFs, Vfs};
 
 use crate::model::{DIR, Run, disk, observe, open};
@@ -60,6 +60,48 @@ fn after_a_failed_sync_no_success_is_reported() {
     assert!(matches!(log.commit(end, Level::Durable), Err(Error::UnknownOutcome { .. })));
     log.notify(end, Level::Durable, 8);
     assert!(matches!(&log.take_completed()[..], [(8, Err(_))]));
+}
+
+/// The pages of a failed sync stay readable but are never written. The next process takes them for part of the
+/// log, so it must make them durable, also when its own recovery meets a failed sync.
+#[test]
+fn a_restart_after_a_failed_sync_keeps_what_it_found_through_a_crash() {
+    let append = |log: &Log, index: u64| {
+        let content = [index as u8; 3_000];
+        let entries = [Entry::new(1, &content)];
+        let end =
+            log.push(&[Record::Append { stream: Stream(1), first: index, entries: &entries }])?;
+        log.commit(end, Level::Durable)
+    };
+    let fail_sync = |fs: &SimFs, nth: u64| {
+        let rule = format!("op=sync class=log nth={nth} -> error(EIO)");
+        fs.set_faults(FaultScript::parse(&rule).unwrap());
+    };
+    // Ten entries fill a segment, so syncs of headers and trailers fail too.
+    for (nth, in_recovery) in (1..=25).flat_map(|nth| [0, 1, 2].map(|again| (nth, again))) {
+        let context = format!("sync {nth} fails, then sync {in_recovery} of the recovery");
+        let mut fs = disk(nth);
+        let (log, _) = open(&fs).unwrap();
+        fail_sync(&fs, nth);
+        let acknowledged = (1..=30).take_while(|index| append(&log, *index).is_ok()).count();
+        assert_eq!(fs.faults_fired(), [1], "{context}");
+        fs = fs.kill(1);
+        if in_recovery > 0 {
+            fail_sync(&fs, in_recovery);
+            drop(open(&fs));
+            fs = fs.kill(2);
+        }
+
+        let (log, _) = open(&fs).unwrap_or_else(|e| panic!("{context}: {e}"));
+        let found = log.bounds(Stream(1)).last;
+        assert!(found >= acknowledged as u64, "{context}");
+        append(&log, found + 1).unwrap();
+        let before = observe(&log, 0).unwrap();
+
+        let image = fs.crash(3, Crash::LoseAll);
+        let (log, _) = open(&image).unwrap_or_else(|e| panic!("{context}: {e}"));
+        assert_eq!(observe(&log, 0).unwrap(), before, "{context}");
+    }
 }
 
 /// A log of closed segments and an open one that ends in an idle record: ten entries fill one.
