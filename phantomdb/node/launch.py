@@ -2,7 +2,8 @@
 
 The order is: the reactor with the peer and admin listeners, cluster formation, the core, the links,
 the leaders, the client listeners, and the ready line. All sockets are bound first, so that a port
-in use is reported before the data directory is touched.
+in use is reported before the data directory is touched. SQL clients get 57P03 until the ready
+line.
 """
 
 import json
@@ -141,8 +142,8 @@ class Launcher:
         if self._stopping.begun.is_set():
             return
         self._is_serving = True
-        self._tell()
         reactor.open_clients()
+        self._tell()
         self._say(parts.membership.own, say_ready)
 
     def _own(self, listeners: Listeners) -> Self:

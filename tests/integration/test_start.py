@@ -5,8 +5,9 @@ import socket
 import subprocess
 from pathlib import Path
 
+import psycopg
 import pytest
-from kit.cluster import running_cluster, wait_until
+from kit.cluster import running_cluster, session, wait_until
 from kit.frontend import Frontend
 from kit.gauges import answer_of
 
@@ -139,6 +140,52 @@ def test_a_node_that_waits_for_others_is_alive_and_says_for_whom(tmp_path: Path)
         assert (member["name"], member["state"]) == (first.name, "starting")
     finally:
         assert cluster.end() == [0, None, None]
+
+
+def assert_is_starting_up(starting: NodeProcess, serving: NodeProcess) -> None:
+    """Check that a node answers 57P03, and that libpq goes on to the next host."""
+    wait_until(starting, "its admin door listens", lambda: can_connect(starting))
+    dsn = "user=postgres connect_timeout=20 host=127.0.0.1"
+    with pytest.raises(psycopg.OperationalError, match=r"FATAL: +the database system is starting"):
+        psycopg.connect(f"{dsn} port={starting.pg.port}")
+    # This is what `pg_isready` asks; libpq says REJECT for 57P03 alone.
+    assert (
+        psycopg.pq.PGconn.ping(f"{dsn} port={starting.pg.port}".encode()) == psycopg.pq.Ping.REJECT
+    )
+    both = psycopg.pq.PGconn.connect(
+        f"{dsn},127.0.0.1 port={starting.pg.port},{serving.pg.port}".encode()
+    )
+    assert (both.status, int(both.port)) == (psycopg.pq.ConnStatus.OK, serving.pg.port)
+    both.finish()
+
+
+def test_clients_get_57p03_until_a_node_has_a_quorum(node: NodeProcess, tmp_path: Path) -> None:
+    world = RealWorld.make()
+    cluster = Cluster(tmp_path, nodes=3, clock=world.clock, random=world.random)
+    first, second, third = cluster.nodes
+    try:
+        first.start()
+        assert_is_starting_up(first, node)
+        second.start()
+        third.start()
+        for member in cluster.nodes:
+            member.wait_ready()
+
+        # A node that has served keeps taking sessions without a quorum.
+        second.kill()
+        third.kill()
+        with session(first) as db:
+            assert db.execute("SELECT 1").fetchall() == [(1,)]
+
+        first.kill()
+        first.start()
+        assert_is_starting_up(first, node)
+        second.start()
+        first.wait_ready()
+        with session(first) as db:
+            db.execute("CREATE TABLE t (k int)")
+    finally:
+        cluster.end()
 
 
 @pytest.mark.slow

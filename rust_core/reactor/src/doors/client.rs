@@ -2,6 +2,7 @@
 
 use std::io;
 
+use phantom_base::{Error, Severity, sqlstate};
 use phantom_node::session::{Door, SessionId};
 use phantom_wire::pg::Refusal;
 
@@ -40,8 +41,12 @@ pub fn greet(
     if count == 0 {
         return Ok(Fate::Closes(Ending::ClientLeft));
     }
-    let Some(core) = hands.core.as_deref_mut() else { return Ok(Fate::Closes(Ending::NoCore)) };
-    match core.open_session(door, &socket.address) {
+    let opened = match hands.core.as_deref_mut() {
+        _ if hands.is_starting => Err(starting_up()),
+        Some(core) => core.open_session(door, &socket.address),
+        None => return Ok(Fate::Closes(Ending::NoCore)),
+    };
+    match opened {
         Ok(session) => {
             hands.opened = Some(session);
             let mut client = Client::new(session);
@@ -56,6 +61,13 @@ pub fn greet(
             fate
         }
     }
+}
+
+/// PostgreSQL's answer during startup, after which libpq tries its next host.
+fn starting_up() -> Error {
+    Error::new(sqlstate::CANNOT_CONNECT_NOW, "the database system is starting up")
+        .with_severity(Severity::Fatal)
+        .with_hint("A node serves once it has read its log and reached a majority of its cluster.")
 }
 
 /// A client that has a session.

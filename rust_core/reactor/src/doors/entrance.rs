@@ -141,11 +141,6 @@ impl Entrance {
         self.doors.get_mut(listener.0 as usize).expect("a listening socket has a door")
     }
 
-    /// Opens all doors of clients.
-    pub fn open_clients(&mut self) {
-        self.of_clients().for_each(|(_, door)| door.is_open = true);
-    }
-
     /// Closes all doors of clients; which they were.
     pub fn close_clients(&mut self) -> Vec<ListenerId> {
         self.of_clients()
@@ -164,12 +159,11 @@ impl Entrance {
 }
 
 impl Doors {
-    /// Serves a listening socket. Doors of clients stay closed until the control plane opens them.
+    /// Serves a listening socket. Clients are refused with `57P03` until the control plane admits them.
     pub fn add_door(&mut self, listener: ListenerId, kind: Kind) {
         let doors = &mut self.entrance.doors;
         assert_eq!(listener.0 as usize, doors.len(), "doors are added in the order of sockets");
-        let is_open = matches!(kind, Kind::Peers | Kind::Operators);
-        doors.push(Door { kind, is_wanted: true, is_open, not_before: 0, said_at: None });
+        doors.push(Door { kind, is_wanted: true, is_open: true, not_before: 0, said_at: None });
     }
 
     /// Lets in who waits at the doors; whether anybody was.

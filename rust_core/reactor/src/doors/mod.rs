@@ -144,6 +144,7 @@ struct Hands<'a> {
     security: &'a Security,
     board: &'a mut Board,
     now: Nanos,
+    is_starting: bool,
     is_draining: bool,
     /// Something went into the core.
     stirred: bool,
@@ -171,6 +172,8 @@ pub struct Doors {
     holding: Set<ConnId>,
     buffer: Vec<u8>,
     events: VecDeque<Event>,
+    /// The node does not serve clients yet.
+    is_starting: bool,
     /// Sessions end as soon as they are idle; all are cut then.
     drain_until: Option<Nanos>,
     has_told_of_the_end: bool,
@@ -201,6 +204,7 @@ impl Doors {
             holding: Set::new(),
             buffer: vec![0; READ_BYTES],
             events: VecDeque::new(),
+            is_starting: true,
             drain_until: None,
             has_told_of_the_end: false,
             stirred: false,
@@ -332,6 +336,7 @@ impl Doors {
             security: &self.security,
             board: &mut self.board,
             now,
+            is_starting: self.is_starting,
             is_draining: self.drain_until.is_some(),
             stirred: false,
             opened: None,

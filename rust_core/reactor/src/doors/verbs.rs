@@ -52,7 +52,7 @@ impl Doors {
                 (self.board.profile, self.board.described_at) = (profile, now);
             }
             Verb::Cut(peer) => self.link_down(net, peer, &Ending::Unwanted, now),
-            Verb::OpenClients => self.entrance.open_clients(),
+            Verb::OpenClients => self.is_starting = false,
             Verb::Drain(grace_ns) => {
                 for listener in self.entrance.close_clients() {
                     net.close_listener(listener);
