@@ -128,6 +128,10 @@ SET client_encoding = 'nonsense'
 
 SET NAMES 'LATIN1'
 
+SHOW client_encoding
+
+SET NAMES 'UTF8'
+
 SHOW standard_conforming_strings
 
 SET standard_conforming_strings = off

@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use phantom_types::TypeId;
 
 use crate::needs::Need;
+use crate::settings::Encoding;
 
 /// COPY.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +50,8 @@ pub struct CopyForm {
     pub quote: u8,
     /// Before a quote inside one.
     pub escape: u8,
+    /// The encoding of text and CSV data; `None` is the client's.
+    pub encoding: Option<Encoding>,
 }
 
 /// How values are written.
@@ -105,6 +108,7 @@ mod tests {
             has_header: false,
             quote: b'"',
             escape: b'"',
+            encoding: None,
         };
         let columns = vec![("a".into(), TypeId::INT4), ("b\"c".into(), TypeId::TEXT)];
         let need = Need { of: 0, rights: 0, any: false, by: None };

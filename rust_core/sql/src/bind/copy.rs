@@ -9,6 +9,7 @@ use phantom_types::Right;
 use super::{Binder, inner, string_of, words};
 use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, quoted};
 use crate::needs::Need;
+use crate::settings::Encoding;
 use crate::statement::Body;
 
 fn invalid(message: &str) -> Error {
@@ -24,6 +25,7 @@ struct Options {
     has_header: Option<bool>,
     quote: Option<String>,
     escape: Option<String>,
+    encoding: Option<Encoding>,
 }
 
 impl Binder<'_> {
@@ -142,7 +144,7 @@ impl Binder<'_> {
             return Err(invalid("COPY delimiter and quote must be different"));
         }
         let has_header = said.has_header.unwrap_or(false);
-        Ok(CopyForm { format, delimiter, null, has_header, quote, escape })
+        Ok(CopyForm { format, delimiter, null, has_header, quote, escape, encoding: said.encoding })
     }
 
     /// Takes an option; whether it was not said before.
@@ -184,10 +186,12 @@ impl Binder<'_> {
             }
             // Rows are not frozen here, and nobody can tell.
             "freeze" => true,
-            "encoding"
-                if given.eq_ignore_ascii_case("utf8") || given.eq_ignore_ascii_case("utf-8") =>
-            {
-                true
+            "encoding" => {
+                let encoding = Encoding::named(&given).ok_or_else(|| {
+                    self.unsupported(option.location, format!("COPY .. ENCODING '{given}'"))
+                        .with_hint("Available encodings: UTF8, SQL_ASCII, LATIN1, WIN1252.")
+                })?;
+                said.encoding.replace(encoding).is_none()
             }
             other => {
                 let what = format!("COPY .. {}", other.to_uppercase());

@@ -77,7 +77,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("backslash_quote", Kind::Word(&["safe_encoding", "on"]), "safe_encoding"),
     setting("bytea_output", Kind::Word(&["hex", "escape"]), "hex"),
     setting("check_function_bodies", Kind::Bool, "on"),
-    reported("client_encoding", Kind::Word(&["UTF8"]), "UTF8"),
+    reported("client_encoding", Kind::Word(&["UTF8", "SQL_ASCII", "LATIN1", "WIN1252"]), "UTF8"),
     setting("client_min_messages", Kind::Word(&["debug5", "debug4", "debug3", "debug2", "debug1", "log", "info", "notice", "warning", "error"]), "notice"),
     setting("constraint_exclusion", Kind::Word(&["partition", "on", "off"]), "partition"),
     setting("cpu_index_tuple_cost", Kind::Real(0.0, f64::MAX), "0.005"),

@@ -13,6 +13,7 @@ use phantom_types::{BytesOutput, Dictionary, IntervalOutput, SessionFormat, Time
 
 mod asked;
 mod constraints;
+mod encoding;
 mod freshness;
 mod known;
 mod modes;
@@ -24,6 +25,7 @@ mod value;
 pub use asked::{Fact, Wish};
 pub(crate) use asked::{RAW, is_asked};
 pub use constraints::Constraints;
+pub use encoding::Encoding;
 pub use freshness::Freshness;
 use freshness::Reads;
 pub(crate) use known::facts;
@@ -715,7 +717,7 @@ mod tests {
         let mut settings = Settings::new("postgres");
         let code = |result: Result<()>| result.expect_err("refused").sqlstate;
         assert_eq!(
-            code(settings.set("client_encoding", Some("LATIN1"))),
+            code(settings.set("client_encoding", Some("EUC_JP"))),
             sqlstate::FEATURE_NOT_SUPPORTED
         );
         assert_eq!(code(settings.set("nonsense", Some("1"))), sqlstate::UNDEFINED_OBJECT);

@@ -234,13 +234,9 @@ fn undocumented<'a>(known: &Setting, words: &[&'static str], wanted: &'a str) ->
 
 fn word(known: &Setting, words: &[&'static str], value: &str) -> Result<String> {
     let wanted = undocumented(known, words, value.trim());
-    // PostgreSQL looks at letters and digits of an encoding's name only; asyncpg sends quotes.
-    let plain = |text: &str| text.to_ascii_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
-    let found = words.iter().find(|word| {
-        word.eq_ignore_ascii_case(wanted)
-            || (known.name == "client_encoding"
-                && matches!(plain(wanted).as_str(), "utf8" | "unicode"))
-    });
+    let encoding = Some(wanted).filter(|_| known.name == "client_encoding");
+    let wanted = encoding.and_then(super::Encoding::named).map_or(wanted, |it| it.name());
+    let found = words.iter().find(|word| word.eq_ignore_ascii_case(wanted));
     if let Some(found) = found {
         return Ok((*found).to_owned());
     }

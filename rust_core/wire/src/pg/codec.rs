@@ -6,7 +6,10 @@
 
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Severity, sqlstate};
+use phantom_sql::settings::Encoding;
 use phantom_types::format::validate_utf8;
+
+use super::encoding::{decode, encode_lossy};
 
 /// The longest message of a client that has logged in, in bytes, its length field included.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -166,11 +169,11 @@ pub fn read_startup(input: &[u8]) -> Result<Option<(Startup, usize)>, Error> {
 fn read_parameters(reader: &mut Reader<'_>) -> Result<Vec<(String, String)>, Error> {
     let mut parameters = Vec::new();
     loop {
-        let name = read_text(reader)?;
+        let name = read_text(reader, Encoding::Utf8)?;
         if name.is_empty() {
             break;
         }
-        parameters.push((name, read_text(reader)?));
+        parameters.push((name, read_text(reader, Encoding::Utf8)?));
     }
     if reader.is_empty() {
         return Ok(parameters);
@@ -205,7 +208,7 @@ pub fn read_response(input: &[u8]) -> Result<Option<(Vec<u8>, usize)>, Error> {
 /// `08P01` for anything else.
 pub fn read_first_response(body: &[u8]) -> Result<(String, Option<&[u8]>), Error> {
     let reader = &mut Reader::new(body);
-    let mechanism = read_text(reader)?;
+    let mechanism = read_text(reader, Encoding::Utf8)?;
     let length = usize::try_from(reader.i32_be().map_err(Malformed::from)?).ok();
     let message = length.map(|length| reader.take(length).map_err(Malformed::from)).transpose()?;
     if reader.is_empty() {
@@ -219,7 +222,7 @@ pub fn read_first_response(body: &[u8]) -> Result<(String, Option<&[u8]>), Error
 ///
 /// # Errors
 /// `08P01` for what is no message; `54000` for one over `MESSAGE_BYTES_MAX`. Both are FATAL.
-pub fn read_message(input: &[u8]) -> Result<Option<(Frontend, usize)>, Error> {
+pub fn read_message(input: &[u8], encoding: Encoding) -> Result<Option<(Frontend, usize)>, Error> {
     let Some([kind, length @ ..]) = input.first_chunk::<5>() else { return Ok(None) };
     let length = u32::from_be_bytes(*length) as usize;
     if !is_known(*kind) {
@@ -234,7 +237,7 @@ pub fn read_message(input: &[u8]) -> Result<Option<(Frontend, usize)>, Error> {
         return Err(error.with_severity(Severity::Fatal));
     }
     let Some(body) = input.get(5..=length) else { return Ok(None) };
-    let message = read_body(*kind, body).unwrap_or_else(|error| Frontend::Wrong {
+    let message = read_body(*kind, body, encoding).unwrap_or_else(|error| Frontend::Wrong {
         error: error.with_severity(Severity::Error),
         is_extended: matches!(kind, b'P' | b'B' | b'D' | b'E' | b'C' | b'H'),
         is_sync: *kind == b'S',
@@ -249,26 +252,26 @@ fn is_known(kind: u8) -> bool {
     )
 }
 
-fn read_body(kind: u8, body: &[u8]) -> Result<Frontend, Error> {
+fn read_body(kind: u8, body: &[u8], encoding: Encoding) -> Result<Frontend, Error> {
     let reader = &mut Reader::new(body);
     let message = match kind {
-        b'Q' => Frontend::Query(read_text(reader)?),
+        b'Q' => Frontend::Query(read_text(reader, encoding)?),
         b'P' => Frontend::Parse {
-            name: read_text(reader)?,
-            text: read_text(reader)?,
+            name: read_text(reader, encoding)?,
+            text: read_text(reader, encoding)?,
             parameter_types: read_counted(reader, |r| Ok(r.u32_be().map_err(Malformed::from)?))?,
         },
         b'B' => Frontend::Bind(Bind {
-            portal: read_text(reader)?,
-            statement: read_text(reader)?,
+            portal: read_text(reader, encoding)?,
+            statement: read_text(reader, encoding)?,
             formats: read_counted(reader, read_format)?,
             values: read_counted(reader, read_value)?,
             result_formats: read_counted(reader, read_format)?,
         }),
-        b'D' => Frontend::Describe(read_target(reader)?, read_text(reader)?),
-        b'C' => Frontend::Close(read_target(reader)?, read_text(reader)?),
+        b'D' => Frontend::Describe(read_target(reader)?, read_text(reader, encoding)?),
+        b'C' => Frontend::Close(read_target(reader)?, read_text(reader, encoding)?),
         b'E' => {
-            let portal = read_text(reader)?;
+            let portal = read_text(reader, encoding)?;
             // A negative limit means all rows, as zero does.
             let rows_max = u32::try_from(reader.i32_be().map_err(Malformed::from)?).unwrap_or(0);
             Frontend::Execute { portal, rows_max }
@@ -278,7 +281,7 @@ fn read_body(kind: u8, body: &[u8]) -> Result<Frontend, Error> {
         b'X' => return Ok(Frontend::Terminate),
         b'F' => return Err(Error::unsupported("calling a function by its OID")),
         b'd' => return Ok(Frontend::CopyData(body.to_vec())),
-        b'f' => Frontend::CopyFail(read_text(reader)?),
+        b'f' => Frontend::CopyFail(read_text(reader, encoding)?),
         _ => return Ok(Frontend::CopyDone),
     };
     if !reader.is_empty() {
@@ -287,7 +290,7 @@ fn read_body(kind: u8, body: &[u8]) -> Result<Frontend, Error> {
     Ok(message)
 }
 
-fn read_text(reader: &mut Reader<'_>) -> Result<String, Error> {
+fn read_text(reader: &mut Reader<'_>, encoding: Encoding) -> Result<String, Error> {
     let rest = reader.rest();
     let end = rest
         .iter()
@@ -295,7 +298,7 @@ fn read_text(reader: &mut Reader<'_>) -> Result<String, Error> {
         .ok_or_else(|| Malformed("invalid string in message".into()))?;
     let bytes = reader.take(end).map_err(Malformed::from)?;
     reader.take(1).map_err(Malformed::from)?;
-    Ok(validate_utf8(bytes)?.to_owned())
+    Ok(validate_utf8(&decode(encoding, bytes)?)?.to_owned())
 }
 
 fn read_counted<T>(
@@ -349,19 +352,39 @@ pub fn write_message(out: &mut Vec<u8>, kind: u8, body: impl FnOnce(&mut Vec<u8>
         .copy_from_slice(&length.to_be_bytes());
 }
 
+/// Like `write_message`, but appends nothing if `body` fails.
+///
+/// # Errors
+/// That of `body`.
+pub fn try_write_message(
+    out: &mut Vec<u8>,
+    kind: u8,
+    body: impl FnOnce(&mut Vec<u8>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let (start, mut result) = (out.len(), Ok(()));
+    write_message(out, kind, |out| result = body(out));
+    result.inspect_err(|_| out.truncate(start))
+}
+
 /// Appends text and its closing zero byte.
 pub fn write_text(out: &mut Vec<u8>, text: &str) {
+    write_encoded(out, text, Encoding::Utf8);
+}
+
+/// Appends a message or a name in a client's encoding, and its closing zero byte.
+pub fn write_encoded(out: &mut Vec<u8>, text: &str, encoding: Encoding) {
+    let bytes = encode_lossy(encoding, text);
     // A zero byte would end the field early; no text of ours holds one, for input is refused.
-    if text.as_bytes().contains(&0) {
-        out.extend(text.bytes().filter(|byte| *byte != 0));
+    if bytes.contains(&0) {
+        out.extend(bytes.iter().filter(|byte| **byte != 0));
     } else {
-        out.extend_from_slice(text.as_bytes());
+        out.extend_from_slice(&bytes);
     }
     out.push(0);
 }
 
 /// Appends an ErrorResponse, or a NoticeResponse for what is not an error.
-pub fn write_error(out: &mut Vec<u8>, error: &Error) {
+pub fn write_error(out: &mut Vec<u8>, error: &Error, encoding: Encoding) {
     let kind = if error.severity >= Severity::Error { b'E' } else { b'N' };
     write_message(out, kind, |out| {
         let position = if error.position == 0 { String::new() } else { error.position.to_string() };
@@ -392,7 +415,7 @@ pub fn write_error(out: &mut Vec<u8>, error: &Error) {
         for (field, text) in fields {
             if !text.is_empty() || field == b'M' {
                 out.push(field);
-                write_text(out, text);
+                write_encoded(out, text, encoding);
             }
         }
         out.push(0);
@@ -413,20 +436,20 @@ mod tests {
     fn a_message_needs_all_its_bytes() {
         let whole = message(b'Q', b"select 1\0");
         for end in 0..whole.len() {
-            assert_eq!(read_message(&whole[..end]), Ok(None), "{end}");
+            assert_eq!(read_message(&whole[..end], Encoding::Utf8), Ok(None), "{end}");
         }
-        let read = read_message(&whole).expect("valid");
+        let read = read_message(&whole, Encoding::Utf8).expect("valid");
         assert_eq!(read, Some((Frontend::Query("select 1".into()), whole.len())));
     }
 
     #[test]
     fn lengths_are_checked_before_memory_is_taken() {
         let oversized = [b'Q', 0x7F, 0xFF, 0xFF, 0xFF];
-        let error = read_message(&oversized).expect_err("too long");
+        let error = read_message(&oversized, Encoding::Utf8).expect_err("too long");
         assert_eq!(error.sqlstate, sqlstate::PROGRAM_LIMIT_EXCEEDED);
         assert_eq!(error.severity, Severity::Fatal);
         for bad in [[b'Q', 0, 0, 0, 3], [b'?', 0, 0, 0, 4]] {
-            let error = read_message(&bad).expect_err("no message");
+            let error = read_message(&bad, Encoding::Utf8).expect_err("no message");
             assert_eq!(error.sqlstate, sqlstate::PROTOCOL_VIOLATION);
         }
         assert!(read_startup(&[0, 1, 0, 0]).is_err(), "a first message is short");
@@ -437,7 +460,8 @@ mod tests {
     fn a_value_longer_than_its_message_is_malformed() {
         // A Bind with one value that claims 100 bytes.
         let body = b"\0\0\0\0\0\x01\0\0\0\x64ab\0\0";
-        let (read, _) = read_message(&message(b'B', body)).expect("a message").expect("whole");
+        let (read, _) =
+            read_message(&message(b'B', body), Encoding::Utf8).expect("a message").expect("whole");
         let Frontend::Wrong { error, is_extended: true, .. } = read else { panic!("{read:?}") };
         assert_eq!(error.sqlstate, sqlstate::PROTOCOL_VIOLATION);
         assert_eq!(error.severity, Severity::Error, "the next message is where it should be");
@@ -452,7 +476,7 @@ mod tests {
             let body: Vec<u8> = (0..length).map(|_| random.below(7) as u8 * 37).collect();
             let kinds = b"QPBDECHSXdcfF";
             let kind = kinds[random.below(kinds.len() as u64) as usize];
-            let _ = read_message(&message(kind, &body));
+            let _ = read_message(&message(kind, &body), Encoding::Utf8);
             let mut startup = ((length + 4) as u32).to_be_bytes().to_vec();
             startup.extend_from_slice(&body);
             let _ = read_startup(&startup);
@@ -464,7 +488,7 @@ mod tests {
         let mut out = Vec::new();
         let error = Error::new(sqlstate::UNDEFINED_TABLE, "relation \"t\" does not exist");
         let error = error.with_position(15).with_routine("parserOpenTable");
-        write_error(&mut out, &error);
+        write_error(&mut out, &error, Encoding::Utf8);
         assert_eq!(out[0], b'E');
         let told = String::from_utf8_lossy(&out[5..]);
         let place = format!("F{}\0L{}\0RparserOpenTable\0\0", error.place.file, error.place.line);

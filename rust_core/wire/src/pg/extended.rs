@@ -9,6 +9,7 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use super::activity::{Activity, After, Deferred};
 use super::codec::{self, Bind, Frontend, Target};
+use super::encoding::decode_value;
 use super::message::{Outcome, Request};
 use super::portals::{Fetch, For, Portal, Rest, Statement, Waiting};
 use super::session::PgSession;
@@ -145,9 +146,12 @@ impl PgSession {
         }
         // Once for all values: it owns copies of the session's formats and names.
         let eval = self.eval();
+        let encoding = self.settings.client_encoding();
         let mut parameters = Vec::with_capacity(wanted);
         for (at, (ty, value)) in statement.parameters.iter().zip(values).enumerate() {
             let is_binary = format_of(formats, at) == 1;
+            let decode = |bytes| decode_value(encoding, is_binary.then_some(*ty), bytes);
+            let value = value.as_deref().map(decode).transpose()?;
             parameters.push(parameter(*ty, value.as_deref(), is_binary, at, &eval)?);
         }
         let (statement, of_execute) = self.executed(&statement)?;
@@ -261,12 +265,10 @@ impl PgSession {
                     let fetch = Activity::Executing(for_execute(name, rows_max, formats));
                     self.run_steps(&steps, fetch);
                 }
-                Ok(rows) => {
-                    for row in &rows {
-                        self.text_row(row, &formats);
-                    }
-                    self.command_complete(&statement, rows.len() as u64);
-                }
+                Ok(rows) => match self.text_rows(&rows) {
+                    Ok(()) => self.command_complete(&statement, rows.len() as u64),
+                    Err(error) => self.fail_extended(&error),
+                },
                 Err(error) => self.fail_extended(&error),
             },
             Body::Query(_) | Body::Schema(_) | Body::Lock(_) => {

@@ -17,6 +17,7 @@
 mod activity;
 mod codec;
 mod copy;
+mod encoding;
 mod extended;
 mod message;
 mod portals;

@@ -4,6 +4,7 @@
 //! that there is none, and then speaks again.
 
 use phantom_base::Error;
+use phantom_sql::settings::Encoding;
 
 use super::codec;
 
@@ -14,23 +15,24 @@ const ENCRYPT_HEAD: [u8; 6] = [0, 0, 0, 8, 4, 0xd2];
 #[derive(Debug)]
 pub struct Refusal {
     error: Error,
-    has_asked_for_encryption: bool,
+    /// libpq may ask for GSSAPI encryption first, and then for TLS.
+    encryption_requests: u8,
 }
 
 impl Refusal {
     /// Refuses with a FATAL error.
     pub fn new(error: Error) -> Self {
-        Self { error, has_asked_for_encryption: false }
+        Self { error, encryption_requests: 0 }
     }
 
     /// Takes what the client says and appends the answer; whether that was the last word.
     pub fn feed(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> bool {
-        if !self.has_asked_for_encryption && bytes.starts_with(&ENCRYPT_HEAD) {
-            self.has_asked_for_encryption = true;
+        if self.encryption_requests < 2 && bytes.starts_with(&ENCRYPT_HEAD) {
+            self.encryption_requests += 1;
             out.push(b'N');
             return false;
         }
-        codec::write_error(out, &self.error);
+        codec::write_error(out, &self.error, Encoding::Utf8);
         true
     }
 }

@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
-use phantom_base::Error;
 use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
 use phantom_sql::statement::Prepared;
 use phantom_types::{Batch, SessionFormat, ValueRef, format};
 
 use super::activity::Activity;
-use super::codec::{write_error, write_message, write_text};
+use super::codec::{try_write_message, write_encoded, write_error, write_message, write_text};
+use super::encoding::{encode, encode_tail};
 use super::extended::format_of;
 use super::session::PgSession;
 
@@ -20,10 +21,11 @@ impl PgSession {
             write_message(&mut self.out, b'n', |_| {});
             return;
         }
+        let encoding = self.settings.client_encoding();
         write_message(&mut self.out, b'T', |out| {
             write_count(out, statement.columns.len());
             for (at, column) in statement.columns.iter().enumerate() {
-                write_text(out, &column.name);
+                write_encoded(out, &column.name, encoding);
                 out.extend_from_slice(&column.table.to_be_bytes());
                 out.extend_from_slice(&column.attnum.to_be_bytes());
                 out.extend_from_slice(&column.ty.0.to_be_bytes());
@@ -75,19 +77,17 @@ impl PgSession {
         });
     }
 
-    /// DataRow for each row of a batch.
-    pub(super) fn data_rows(&mut self, batch: &Batch, formats: &[i16], statement: &Prepared) {
-        self.data_row_range(batch, 0..batch.len(), formats, statement);
-    }
-
     /// DataRow for some rows of a batch.
-    pub(super) fn data_row_range(
+    ///
+    /// # Errors
+    /// `22P05` for a value that the client's encoding cannot hold. The rows before it are written.
+    pub(super) fn data_rows(
         &mut self,
         batch: &Batch,
         rows: Range<usize>,
         formats: &[i16],
         statement: &Prepared,
-    ) {
+    ) -> Result<()> {
         assert_eq!(
             batch.columns().len(),
             statement.columns.len(),
@@ -99,28 +99,41 @@ impl PgSession {
                 .collect(),
             session: Arc::clone(self.settings.format()),
         };
+        let encoding = self.settings.client_encoding();
         let mut text = String::new();
         for row in rows {
-            write_message(&mut self.out, b'D', |out| {
+            try_write_message(&mut self.out, b'D', |out| {
                 write_count(out, statement.columns.len());
                 for (column, is_binary) in batch.columns().iter().zip(&writer.are_binary) {
+                    let length_at = out.len();
                     writer.write(column.value(row), *is_binary, &mut text, out);
+                    if encoding.is_converted() && out.len() > length_at + 4 {
+                        encode_tail(encoding, is_binary.then(|| column.ty()), out, length_at + 4)?;
+                        close_value(out, length_at);
+                    }
                 }
-            });
+                Ok(())
+            })?;
         }
+        Ok(())
     }
 
-    /// A DataRow of texts; text looks the same in both formats.
-    pub(super) fn text_row(&mut self, values: &[String], _formats: &[i16]) {
-        write_message(&mut self.out, b'D', |out| {
-            write_count(out, values.len());
-            for value in values {
-                let length_at = out.len();
-                out.extend_from_slice(&[0; 4]);
-                out.extend_from_slice(value.as_bytes());
-                close_value(out, length_at);
-            }
-        });
+    /// DataRows of texts; text looks the same in both formats.
+    ///
+    /// # Errors
+    /// As `data_rows`.
+    pub(super) fn text_rows(&mut self, rows: &[Vec<String>]) -> Result<()> {
+        let encoding = self.settings.client_encoding();
+        for values in rows {
+            try_write_message(&mut self.out, b'D', |out| {
+                write_count(out, values.len());
+                for value in values {
+                    write_counted(out, &encode(encoding, value.as_bytes())?);
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
     }
 
     /// CommandComplete.
@@ -136,7 +149,7 @@ impl PgSession {
     /// NoticeResponses.
     pub fn notices(&mut self, notices: &[Error]) {
         for notice in notices.iter().filter(|notice| self.settings.wants(notice.severity)) {
-            write_error(&mut self.out, notice);
+            write_error(&mut self.out, notice, self.settings.client_encoding());
         }
     }
 }

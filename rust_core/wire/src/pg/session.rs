@@ -309,7 +309,8 @@ impl PgSession {
             self.message(message);
             return Ok(true);
         }
-        let Some((message, length)) = codec::read_message(self.unread())? else { return Ok(false) };
+        let read = codec::read_message(self.unread(), self.settings.client_encoding())?;
+        let Some((message, length)) = read else { return Ok(false) };
         self.consume(length);
         self.message(message);
         Ok(true)
@@ -512,6 +513,7 @@ pub(super) mod tests {
     use phantom_base::sqlstate;
     use phantom_sql::bind::{Context, prepare};
     use phantom_sql::catalog::CatalogSnapshot;
+    use phantom_sql::settings::Encoding;
     use phantom_sql::statement::Prepared;
     use phantom_types::{Batch, Column, Datum, TypeId};
 
@@ -673,9 +675,9 @@ pub(super) mod tests {
             if at < 5 {
                 // More comes while some of it is on its way.
                 let more = Error::internal("more");
-                codec::write_error(&mut session.out, &more);
+                codec::write_error(&mut session.out, &more, Encoding::Utf8);
                 session.sendable = session.out.len();
-                codec::write_error(&mut expected, &more);
+                codec::write_error(&mut expected, &more, Encoding::Utf8);
             }
         }
         assert_eq!(got, expected);

@@ -40,7 +40,10 @@ impl PgSession {
                 self.run_piece(&statement, Vec::new(), rest);
             }
             (Activity::Running { statement, rest }, Outcome::Rows(batch)) => {
-                self.data_rows(&batch, &[], &statement);
+                if let Err(error) = self.data_rows(&batch, 0..batch.len(), &[], &statement) {
+                    self.tell(Request::Stop);
+                    return self.fail_simple(&error, 0);
+                }
                 self.ask(Request::More, Activity::Running { statement, rest });
             }
             (Activity::Running { statement, rest }, Outcome::Done { rows, notices }) => {
@@ -134,12 +137,10 @@ impl PgSession {
                     let activity = Activity::Running { statement: statement.clone(), rest };
                     self.run_steps(&steps, activity);
                 }
-                Ok(rows) => {
-                    for row in &rows {
-                        self.text_row(row, &[]);
-                    }
-                    self.piece_done(statement.tag(rows.len() as u64), rest);
-                }
+                Ok(rows) => match self.text_rows(&rows) {
+                    Ok(()) => self.piece_done(statement.tag(rows.len() as u64), rest),
+                    Err(error) => self.fail_simple(&error, 0),
+                },
                 Err(error) => self.fail_simple(&error, 0),
             },
             _ => {

@@ -175,7 +175,11 @@ impl PgSession {
         let is_write = statement.is_write();
         // Its idempotency key commits with it.
         let has_key = is_write && self.settings.idempotency_key().is_some();
-        let is_alone = is_last && !statement.has_parts() && !goes_on && !is_cleared && !has_key;
+        // A returned row that the client's encoding cannot hold must undo the write.
+        let may_fail_late =
+            is_write && statement.returns_rows() && self.settings.client_encoding().is_converted();
+        let has_sequel = goes_on || is_cleared || has_key || may_fail_late;
+        let is_alone = is_last && !statement.has_parts() && !has_sequel;
         let is_part = self.transaction.is_known || self.is_in_block() || !is_alone;
         self.transaction.is_known |= is_part;
         if is_part {
@@ -303,7 +307,7 @@ impl PgSession {
 
     pub(super) fn write_error(&mut self, error: &Error) {
         self.errors.push(error.sqlstate);
-        codec::write_error(&mut self.out, error);
+        codec::write_error(&mut self.out, error, self.settings.client_encoding());
     }
 
     /// The code of an error that the client was told; each is given once.

@@ -2,6 +2,7 @@
 //!
 //! - All that one COPY inserts is one transaction. Rows wait until there are many; while they are
 //!   inserted as many others are read, and then the client's next bytes are not.
+//! - A row may refer to a later one, so a table's foreign keys to itself are checked after the last INSERT.
 //! - After an error what the client still sends of its data is passed over.
 //! - Only a query string can hold it, as drivers send it.
 
@@ -11,14 +12,16 @@ mod writer;
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_sql::copy::{Copy, CopyFormat, CopyWith};
-use phantom_sql::needs;
+use phantom_sql::settings::{Constraints, Encoding};
 use phantom_sql::statement::Prepared;
+use phantom_sql::{foreign_keys, needs};
 use phantom_types::{Batch, Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use super::activity::Activity;
 use super::codec::{self, Frontend};
+use super::encoding::{decode_value, encode_tail};
 use super::message::{Outcome, Piece, Request};
 use super::session::PgSession;
 use reader::Reader;
@@ -37,6 +40,7 @@ pub(super) struct Incoming {
     /// The statements after it.
     rest: VecDeque<Piece>,
     reader: Reader,
+    encoding: Encoding,
     /// Values of the rows that wait.
     values: Vec<Datum>,
     bytes: usize,
@@ -49,6 +53,10 @@ pub(super) struct Incoming {
     is_all: bool,
     /// What is wrong with a row that came while others were inserted.
     failed: Option<Error>,
+    /// Foreign keys that the INSERTs have skipped, by OID.
+    unchecked_keys: Set<u32>,
+    /// All rows are inserted, and those keys are being checked.
+    is_checking: bool,
 }
 
 /// Data that go to a client.
@@ -57,6 +65,8 @@ pub(super) struct Outgoing {
     copy: Arc<Copy>,
     rest: VecDeque<Piece>,
     statement: Option<Arc<Prepared>>,
+    /// Bytes that begin the next message: drivers expect the binary header together with the first row.
+    prefix: &'static [u8],
 }
 
 impl Incoming {
@@ -68,7 +78,8 @@ impl Incoming {
             self.bytes += field.as_deref().map_or(0, <[u8]>::len);
             self.values.push(match field {
                 None => Datum::Null,
-                Some(bytes) if is_binary => format::receive(*ty, bytes, at + 1, eval)
+                Some(bytes) if is_binary => decode_value(self.encoding, Some(*ty), bytes)
+                    .and_then(|bytes| format::receive(*ty, &bytes, at + 1, eval))
                     .map_err(|error| error.with_context(format!(", column {name}")))?,
                 Some(bytes) => {
                     let text = format::validate_utf8(bytes)?;
@@ -104,7 +115,10 @@ impl PgSession {
         let CopyWith::Table { columns, need, .. } = &copy.with else {
             let CopyWith::Query(text) = &copy.with else { unreachable!("matched above") };
             let request = Request::Prepare { text: text.as_str().into(), parameter_types: vec![] };
-            self.ask(request, Activity::CopyingOut(Outgoing { copy, rest, statement: None }));
+            let prefix =
+                if copy.form.format == CopyFormat::Binary { writer::BINARY_HEAD } else { &[] };
+            let outgoing = Outgoing { copy, rest, statement: None, prefix };
+            self.ask(request, Activity::CopyingOut(outgoing));
             return;
         };
         // The client is to know before it sends all.
@@ -116,11 +130,13 @@ impl PgSession {
         codec::write_message(&mut self.out, b'G', |out| head(is_binary, columns.len(), out));
         self.sendable = self.out.len();
         let names = columns.iter().map(|(name, _)| name.clone()).collect();
-        let reader = Reader::new(copy.form.clone(), names);
+        let encoding = self.copy_encoding(&copy);
+        let reader = Reader::new(copy.form.clone(), names, encoding);
         self.incoming = Some(Box::new(Incoming {
             copy,
             rest,
             reader,
+            encoding,
             values: Vec::new(),
             bytes: 0,
             insert: None,
@@ -128,7 +144,15 @@ impl PgSession {
             copied: 0,
             is_all: false,
             failed: None,
+            unchecked_keys: Set::new(),
+            is_checking: false,
         }));
+    }
+
+    /// The encoding of a COPY's data. As in PostgreSQL, binary data ignore the ENCODING option.
+    fn copy_encoding(&self, copy: &Copy) -> Encoding {
+        let given = copy.form.encoding.filter(|_| copy.form.format != CopyFormat::Binary);
+        given.unwrap_or_else(|| self.settings.client_encoding())
     }
 
     /// A message while data are expected.
@@ -188,7 +212,7 @@ impl PgSession {
     /// Takes the next message if it is data.
     fn next_copy_data(&mut self) -> Option<Vec<u8>> {
         self.unread().first().filter(|kind| **kind == b'd')?;
-        match codec::read_message(self.unread()).ok().flatten()? {
+        match codec::read_message(self.unread(), Encoding::Utf8).ok().flatten()? {
             (Frontend::CopyData(bytes), length) => {
                 self.consume(length);
                 Some(bytes)
@@ -205,7 +229,11 @@ impl PgSession {
         self.read_rows()?;
         let incoming = self.incoming.as_mut().expect("the caller looked");
         let rows = incoming.rows();
-        if rows == 0 && incoming.is_all {
+        if rows == 0 && incoming.is_all && !incoming.unchecked_keys.is_empty() {
+            incoming.is_checking = true;
+            let check = foreign_keys::due(&incoming.unchecked_keys);
+            self.run_steps(&[check], Activity::CopyingIn);
+        } else if rows == 0 && incoming.is_all {
             let incoming = self.incoming.take().expect("it is there");
             self.piece_done(format!("COPY {}", incoming.copied), incoming.rest);
         } else if incoming.is_full() || incoming.is_all {
@@ -241,6 +269,12 @@ impl PgSession {
 
     fn insert_copied(&mut self, insert: Arc<Prepared>) {
         let incoming = self.incoming.as_mut().expect("the caller looked");
+        let is_only_insert = incoming.inserted.1 == 0 && !incoming.is_full();
+        if !is_only_insert {
+            let keys = self_references(&insert, self.settings.constraints());
+            incoming.unchecked_keys.extend(&keys);
+            self.settings.leave_untouched(keys);
+        }
         incoming.bytes = 0;
         incoming.inserted = (incoming.inserted.1 + 1, incoming.reader.lines());
         let next = Vec::with_capacity(incoming.values.len());
@@ -249,10 +283,16 @@ impl PgSession {
         self.ask(request, Activity::CopyingIn);
     }
 
-    /// An INSERT was prepared, or has ended.
+    /// An INSERT was prepared or has ended, or the foreign keys were checked.
     pub(super) fn copying_in_outcome(&mut self, outcome: Outcome) {
+        self.settings.leave_untouched(Vec::new());
         let Some(incoming) = self.incoming.as_mut() else { return };
         match outcome {
+            Outcome::Done { .. } if incoming.is_checking => {
+                incoming.unchecked_keys.clear();
+                self.go_on_copying();
+            }
+            Outcome::Failed(error) if incoming.is_checking => self.fail_copy(&error),
             Outcome::Prepared(insert, _) => {
                 incoming.insert = Some((incoming.rows(), insert.clone()));
                 self.insert_copied(insert);
@@ -274,7 +314,7 @@ impl PgSession {
 
     /// What the query of a COPY TO has come to.
     pub(super) fn copying_out_outcome(&mut self, outgoing: Outgoing, outcome: Outcome) {
-        let Outgoing { copy, rest, statement } = outgoing;
+        let Outgoing { copy, rest, statement, mut prefix } = outgoing;
         let is_binary = copy.form.format == CopyFormat::Binary;
         match (outcome, statement) {
             (Outcome::Prepared(query, _), None) => {
@@ -283,28 +323,32 @@ impl PgSession {
                 }
                 let columns = query.columns.len();
                 codec::write_message(&mut self.out, b'H', |out| head(is_binary, columns, out));
-                if is_binary {
-                    self.copy_data(writer::BINARY_HEAD);
-                } else if copy.form.has_header {
+                if copy.form.has_header {
                     let names: Vec<&str> =
                         query.columns.iter().map(|column| column.name.as_str()).collect();
                     let mut line = Vec::new();
                     writer::write_header(&copy.form, &names, &mut line);
+                    if let Err(error) = encode_tail(self.copy_encoding(&copy), None, &mut line, 0) {
+                        return self.fail_simple(&error, 0);
+                    }
                     self.copy_data(&line);
                 }
                 let request = self.run_request(query.clone(), Vec::new(), rest.is_empty());
-                let outgoing = Outgoing { copy, rest, statement: Some(query) };
+                let outgoing = Outgoing { copy, rest, statement: Some(query), prefix };
                 self.ask(request, Activity::CopyingOut(outgoing));
             }
             (Outcome::Rows(batch), statement) => {
-                self.copy_batch(&copy, &batch);
-                let outgoing = Outgoing { copy, rest, statement };
+                if let Err(error) = self.copy_batch(&copy, &batch, &mut prefix) {
+                    self.tell(Request::Stop);
+                    return self.fail_simple(&error, 0);
+                }
+                let outgoing = Outgoing { copy, rest, statement, prefix };
                 self.ask(Request::More, Activity::CopyingOut(outgoing));
             }
             (Outcome::Done { rows, notices }, _) => {
                 self.notices(&notices);
                 if is_binary {
-                    self.copy_data(writer::BINARY_END);
+                    self.copy_data(&[prefix, writer::BINARY_END].concat());
                 }
                 codec::write_message(&mut self.out, b'c', |_| {});
                 self.piece_done(format!("COPY {rows}"), rest);
@@ -314,13 +358,15 @@ impl PgSession {
         }
     }
 
-    fn copy_batch(&mut self, copy: &Copy, batch: &Batch) {
-        let session = self.settings.format().clone();
+    fn copy_batch(&mut self, copy: &Copy, batch: &Batch, prefix: &mut &[u8]) -> Result<()> {
+        let (session, encoding) = (self.settings.format().clone(), self.copy_encoding(copy));
         for row in 0..batch.len() {
-            codec::write_message(&mut self.out, b'd', |out| {
-                writer::write_row(&copy.form, &session, (batch, row), out);
-            });
+            codec::try_write_message(&mut self.out, b'd', |out| {
+                out.extend_from_slice(std::mem::take(prefix));
+                writer::write_row(&copy.form, (&session, encoding), (batch, row), out)
+            })?;
         }
+        Ok(())
     }
 
     fn copy_data(&mut self, bytes: &[u8]) {
@@ -334,6 +380,17 @@ fn head(is_binary: bool, columns: usize, out: &mut Vec<u8>) {
     out.push(u8::from(is_binary));
     out.extend((columns as u16).to_be_bytes());
     (0..columns).for_each(|_| out.extend(form.to_be_bytes()));
+}
+
+/// The foreign keys from an INSERT's table to itself that can wait for the end of the COPY. Deferred keys
+/// wait for the commit anyway. The late check may read the whole table, whose old rows can violate a key that
+/// is NOT VALID, so such a key is checked with each INSERT.
+fn self_references(insert: &Prepared, constraints: &Constraints) -> Vec<u32> {
+    let Some(table) = insert.query().and_then(|planned| planned.tables.first()) else {
+        return Vec::new();
+    };
+    let keys = table.foreign_keys.iter().filter(|key| key.parent == table.oid);
+    keys.filter(|key| !key.is_unproven && !constraints.defers(key)).map(|key| key.oid).collect()
 }
 
 fn columns_of(copy: &Copy) -> &[(String, TypeId)] {
@@ -362,6 +419,7 @@ mod tests {
             has_header: false,
             quote: b'"',
             escape: b'"',
+            encoding: None,
         };
         let need = Need { of: 0, rights: 0, any: false, by: None };
         let columns = vec![("a".into(), TypeId::INT4)];

@@ -4,6 +4,10 @@ use std::borrow::Cow;
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::copy::{CopyForm, CopyFormat};
+use phantom_sql::settings::Encoding;
+use phantom_types::codec::row::ROW_BYTES_MAX;
+
+use crate::pg::encoding::decode;
 
 /// What binary data begin with.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
@@ -19,7 +23,14 @@ fn bad(message: impl Into<String>) -> Error {
 pub struct Reader {
     form: CopyForm,
     columns: Vec<String>,
+    encoding: Encoding,
     buffer: Vec<u8>,
+    /// The last line in UTF-8, if it had to be converted.
+    decoded: Vec<u8>,
+    /// The last byte of every line, CR or LF, once the first line has ended.
+    line_end: Option<u8>,
+    /// Line ends inside the quotes of the unfinished row.
+    quoted_lines: u64,
     /// Where the next row begins, and how far it was looked through.
     start: usize,
     at: usize,
@@ -35,12 +46,16 @@ pub struct Reader {
 
 impl Reader {
     /// For rows of these columns.
-    pub fn new(form: CopyForm, columns: Vec<String>) -> Self {
+    pub fn new(form: CopyForm, columns: Vec<String>, encoding: Encoding) -> Self {
         let (buffer, has_begun, has_ended) = (Vec::new(), false, false);
         Self {
             form,
             columns,
+            encoding,
             buffer,
+            decoded: Vec::new(),
+            line_end: None,
+            quoted_lines: 0,
             start: 0,
             at: 0,
             is_quoted: false,
@@ -66,7 +81,8 @@ impl Reader {
     /// The next whole row; with `is_all` nothing follows what has come.
     ///
     /// # Errors
-    /// `22P04` for what is none.
+    /// `22P04` for malformed data, `54000` for a row that is too long, `22P05` for a byte that the encoding
+    /// does not define.
     pub fn next(&mut self, is_all: bool) -> Result<Option<Fields<'_>>> {
         if self.has_ended {
             self.start = self.buffer.len();
@@ -83,7 +99,13 @@ impl Reader {
             self.has_begun = true;
         }
         let Some((from, to)) = self.line(is_all)? else { return Ok(None) };
-        let line = &self.buffer[from..to];
+        let line = match decode(self.encoding, &self.buffer[from..to])? {
+            Cow::Borrowed(line) => line,
+            Cow::Owned(line) => {
+                self.decoded = line;
+                &self.decoded
+            }
+        };
         if line == b"\\." {
             self.has_ended = true;
             return Ok(None);
@@ -120,35 +142,28 @@ impl Reader {
     fn line(&mut self, is_all: bool) -> Result<Option<(usize, usize)>> {
         let is_csv = self.form.format == CopyFormat::Csv;
         while let Some(byte) = self.buffer.get(self.at).copied() {
+            // The meaning of a backslash or a carriage return depends on the byte after it.
+            let is_last = || self.at + 1 == self.buffer.len() && !is_all;
             match byte {
-                b'\\' if !is_csv => {
-                    if self.at + 1 == self.buffer.len() && !is_all {
-                        return Ok(None); // What it stands before has not come.
-                    }
-                    self.at += 1;
-                }
+                b'\\' if !is_csv && is_last() => break,
+                b'\\' if !is_csv => self.at += 1,
                 _ if is_csv && byte == self.form.quote => self.is_quoted = !self.is_quoted,
                 _ if is_csv && self.is_quoted && byte == self.form.escape => self.at += 1,
-                b'\n' if !self.is_quoted => {
-                    self.lines += 1;
-                    let from = self.start;
-                    let mut to = self.at;
-                    (self.start, self.at) = (to + 1, to + 1);
-                    if to > from && self.buffer[to - 1] == b'\r' {
-                        to -= 1;
-                    }
-                    return Ok(Some((from, to)));
+                b'\r' if !self.is_quoted && is_last() => break,
+                b'\r' | b'\n' if !self.is_quoted => return self.end_line(byte).map(Some),
+                b'\r' | b'\n' => {
+                    self.quoted_lines += u64::from(byte == self.line_end.unwrap_or(b'\n'));
                 }
-                b'\n' => self.lines += 1,
                 _ => {}
             }
             self.at += 1;
         }
+        self.check_length(self.buffer.len() - self.start)?;
         // A quote may have been passed over that has not come yet.
         if !is_all || self.start == self.buffer.len() {
             return Ok(None);
         }
-        self.lines += 1;
+        self.lines += 1 + std::mem::take(&mut self.quoted_lines);
         if self.is_quoted {
             return Err(bad("unterminated CSV quoted field"));
         }
@@ -157,12 +172,54 @@ impl Reader {
         Ok(Some(whole))
     }
 
+    /// Ends the line at `byte`, a CR or LF outside quotes. The first line decides whether lines end in a
+    /// lone CR or in LF; a CR may precede any LF.
+    fn end_line(&mut self, byte: u8) -> Result<(usize, usize)> {
+        self.check_length(self.at - self.start)?;
+        self.lines += 1 + std::mem::take(&mut self.quoted_lines);
+        let is_pair = self.buffer[self.at..].starts_with(b"\r\n") && self.line_end != Some(b'\r');
+        let end = if is_pair { b'\n' } else { byte };
+        if *self.line_end.get_or_insert(end) != end {
+            let (name, escaped) =
+                if end == b'\r' { ("carriage return", "\\r") } else { ("newline", "\\n") };
+            return Err(if self.form.format == CopyFormat::Csv {
+                bad(format!("unquoted {name} found in data"))
+                    .with_hint(format!("Use quoted CSV field to represent {name}."))
+            } else {
+                bad(format!("literal {name} found in data"))
+                    .with_hint(format!("Use \"{escaped}\" to represent {name}."))
+            });
+        }
+        let line = (self.start, self.at);
+        self.at += 1 + usize::from(is_pair);
+        self.start = self.at;
+        Ok(line)
+    }
+
+    /// Refuses a row of which so many bytes have come, if that is too many. `lines` is then its first line.
+    fn check_length(&mut self, bytes: usize) -> Result<()> {
+        if bytes <= ROW_BYTES_MAX {
+            return Ok(());
+        }
+        self.lines += 1;
+        let hint = match self.form.format {
+            CopyFormat::Csv => "Look for a quote that is never closed in this line.",
+            CopyFormat::Text | CopyFormat::Binary => "Check the FORMAT of the data.",
+        };
+        let message = format!("row of COPY data is longer than {ROW_BYTES_MAX} bytes");
+        Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_hint(hint))
+    }
+
     fn next_binary(&mut self, is_all: bool) -> Result<Option<Fields<'_>>> {
         let cut = || if is_all { Err(bad("unexpected EOF in COPY data")) } else { Ok(None) };
         if !self.has_begun {
-            let Some(length) = binary_head(&self.buffer)? else { return cut() };
+            let Some(length) = binary_head(&self.buffer)? else {
+                self.check_length(self.buffer.len())?;
+                return cut();
+            };
             (self.start, self.at, self.has_begun) = (length, length, true);
         }
+        self.check_length(binary_row_bytes(&self.buffer[self.start..]))?;
         let rest = &self.buffer[self.start..];
         if rest.is_empty() {
             // The end need not be marked, and pgx does not.
@@ -195,6 +252,16 @@ fn binary_head(bytes: &[u8]) -> Result<Option<usize>> {
     };
     let end = SIGNATURE.len() + 8 + length as usize;
     Ok((bytes.len() >= end).then_some(end))
+}
+
+/// The least length of the next row, from the field lengths that have come.
+fn binary_row_bytes(bytes: &[u8]) -> usize {
+    let mut end = 2;
+    for _ in 0..number(bytes, 0).map_or(0, i16::from_be_bytes) {
+        let Some(length) = number(bytes, end).map(i32::from_be_bytes) else { break };
+        end += 4 + usize::try_from(length).unwrap_or(0);
+    }
+    end
 }
 
 /// A row, or the end mark.
@@ -324,7 +391,15 @@ mod tests {
         let is_csv = format == CopyFormat::Csv;
         let (delimiter, null) = if is_csv { (b',', "") } else { (b'\t', "\\N") };
         let (quote, escape) = (b'"', b'"');
-        CopyForm { format, delimiter, null: null.into(), has_header: false, quote, escape }
+        CopyForm {
+            format,
+            delimiter,
+            null: null.into(),
+            has_header: false,
+            quote,
+            escape,
+            encoding: None,
+        }
     }
 
     type Row = Vec<Option<Vec<u8>>>;
@@ -337,7 +412,8 @@ mod tests {
     fn rows(form: &CopyForm, columns: usize, bytes: &[u8]) -> Result<Vec<Row>> {
         let names: Vec<String> = (0..columns).map(|n| format!("c{n}")).collect();
         let read = |piece: usize| {
-            let (mut reader, mut rows) = (Reader::new(form.clone(), names.clone()), Vec::new());
+            let (mut reader, mut rows) =
+                (Reader::new(form.clone(), names.clone(), Encoding::Utf8), Vec::new());
             for part in bytes.chunks(piece) {
                 reader.feed(part);
                 while let Some(row) = reader.next(false)? {

@@ -1,7 +1,11 @@
 //! Rows of COPY TO STDOUT, as bytes.
 
+use phantom_base::Result;
 use phantom_sql::copy::{CopyForm, CopyFormat};
-use phantom_types::{Batch, SessionFormat, ValueRef, format};
+use phantom_sql::settings::Encoding;
+use phantom_types::{Batch, SessionFormat, TypeId, ValueRef, format};
+
+use crate::pg::encoding::encode_tail;
 
 /// What binary data begin with: signature, flags, no extension.
 pub const BINARY_HEAD: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
@@ -9,19 +13,23 @@ pub const BINARY_HEAD: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 pub const BINARY_END: &[u8] = &[0xFF, 0xFF];
 
 /// Appends a row of a batch.
+///
+/// # Errors
+/// `22P05` for a value that the encoding cannot hold.
 pub fn write_row(
     form: &CopyForm,
-    session: &SessionFormat,
+    (session, encoding): (&SessionFormat, Encoding),
     (batch, row): (&Batch, usize),
     out: &mut Vec<u8>,
-) {
+) -> Result<()> {
     if form.format == CopyFormat::Binary {
         out.extend((batch.columns().len() as u16).to_be_bytes());
         for column in batch.columns() {
-            write_binary(column.value(row), session, out);
+            write_binary((column.value(row), column.ty()), (session, encoding), out)?;
         }
-        return;
+        return Ok(());
     }
+    let start = out.len();
     let mut text = String::new();
     for (at, column) in batch.columns().iter().enumerate() {
         if at > 0 {
@@ -43,18 +51,25 @@ pub fn write_row(
         }
     }
     out.push(b'\n');
+    encode_tail(encoding, None, out, start)
 }
 
-fn write_binary(value: ValueRef<'_>, session: &SessionFormat, out: &mut Vec<u8>) {
+fn write_binary(
+    (value, ty): (ValueRef<'_>, TypeId),
+    (session, encoding): (&SessionFormat, Encoding),
+    out: &mut Vec<u8>,
+) -> Result<()> {
     if let ValueRef::Null = value {
         out.extend((-1_i32).to_be_bytes());
-        return;
+        return Ok(());
     }
     let start = out.len();
     out.extend([0; 4]);
     format::send(value, session, out);
+    encode_tail(encoding, Some(ty), out, start + 4)?;
     let length = u32::try_from(out.len() - start - 4).expect("a value is under 4 GiB");
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+    Ok(())
 }
 
 /// The names of columns as a first line.

@@ -63,8 +63,14 @@ impl PgSession {
                 rest.sent = to;
                 rest.put_first(batch.clone());
             }
-            if !matches!(fetch.by, For::Move(_)) {
-                self.data_row_range(&batch, from..to, &fetch.formats, &statement);
+            if !matches!(fetch.by, For::Move(_))
+                && let Err(error) = self.data_rows(&batch, from..to, &fetch.formats, &statement)
+            {
+                if self.portal(&fetch.portal).is_running() {
+                    self.tell(Request::Stop);
+                }
+                *self.rest_of(&fetch.portal) = Rest::ended();
+                return self.fail_fetch(&error, &fetch.by);
             }
         }
         if fetch.wanted == Some(fetch.got) {

@@ -181,9 +181,10 @@ impl PgSession {
     }
 
     pub(super) fn parameter_status(&mut self, name: &str, value: &str) {
+        let encoding = self.settings.client_encoding();
         codec::write_message(&mut self.out, b'S', |out| {
             codec::write_text(out, name);
-            codec::write_text(out, value);
+            codec::write_encoded(out, value, encoding);
         });
     }
 }
