@@ -71,7 +71,44 @@ fn between(set: u32, mut named: Vec<u32>) -> Vec<KeySpan> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
+    use phantom_base::sync::Arc;
+    use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, Sight};
+    use phantom_mvcc::key::{DATA, value_of};
+    use phantom_sql::catalog::Table;
+    use phantom_vfs::SimFs;
+
+    use super::super::{number_key, schema_value};
     use super::*;
+    use crate::runtime::real::RealClock;
+
+    #[test]
+    fn rows_of_the_first_release_stay_while_their_descriptor_is_not_replayed() {
+        let options = EngineOptions::new([0; 16], Arc::new(RealClock::new()));
+        let engine = Engine::open(Arc::new(SimFs::new(1)), Path::new("/db"), options);
+        let engine = Arc::new(engine.unwrap());
+        let table = crate::scripts::table();
+        let table = Table { storage_id: table.oid + 1, ..table };
+        let write = |at: u64, relation: RelationId, row: &[u8]| {
+            let mut batch = Batch::new();
+            batch.put_at(Keyspace(DATA), &relation.key(&number_key(table.oid)), at, &value_of(row));
+            engine.apply(&[batch.bytes()], &[(1, at)], engine.log().durable()).unwrap();
+        };
+        let is_collected = || {
+            let reader = Reader::newest(engine.clone(), Sight::up_to(u64::MAX));
+            let key = RelationId { set: 1, number: table.storage_id }.key(&[7]);
+            let spans = Catalog::unnamed(1, &reader, &reader).unwrap();
+            spans.iter().any(|(start, end)| *start <= key && key < *end)
+        };
+        assert!(is_collected());
+        write(1, RelationId::schema(1), &schema_value(table.oid, 1));
+        assert!(!is_collected(), "the system group is behind");
+        write(2, RelationId::FORMER_TABLES, &table.encode());
+        assert!(!is_collected());
+        write(3, RelationId::FORMER_TABLES, &Table { version: 2, ..table.clone() }.encode());
+        assert!(is_collected(), "it is being dropped");
+    }
 
     #[test]
     fn what_is_named_is_in_no_span_and_all_else_of_users_is_in_one() {
