@@ -69,6 +69,15 @@ impl Query {
         false
     }
 
+    /// Whether it or a query inside it may stop reading a subquery or a WITH query before the end: it has a
+    /// LIMIT over one, or a subquery in an expression, such as EXISTS.
+    pub fn may_leave_subquery_unread(&self) -> bool {
+        let mut found = self.limit.is_some() && self.derived().next().is_some();
+        self.for_each_expr(&mut |expr| found = found || expr.has_subquery());
+        self.for_each_query(&mut |query| found = found || query.may_leave_subquery_unread());
+        found
+    }
+
     /// Whether it or a query inside it locks rows.
     pub fn has_locks(&self) -> bool {
         let mut found = !self.locks.is_empty();

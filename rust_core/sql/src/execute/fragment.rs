@@ -153,6 +153,7 @@ impl Fragment {
             counts: analyzed.as_ref().map(|analyzed| analyzed.counts.clone()),
             known,
             has_outer: false,
+            locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
         };
         let mut memory = Memory::new(&inputs.memory);
         memory.resize(&mut Reservation::new("The system's relations"), system.size_bytes())?;

@@ -79,7 +79,11 @@ impl Builder<'_> {
         }
         // Only the outermost query lists the statement's relations.
         let is_subquery = self.query.relations.is_empty();
-        let input = if is_subquery { Box::new(RowByRow::new(input)) } else { input };
+        let input = if is_subquery && self.inputs.locks_row_by_row {
+            Box::new(RowByRow::new(input))
+        } else {
+            input
+        };
         let place = |source| {
             let at = self.identities().position(|identity| identity == source);
             at.map(|at| width + at).ok_or_else(|| Error::internal("a lock without an identity"))

@@ -65,6 +65,8 @@ pub(super) struct Inputs {
     pub known: Arc<[Option<Known>]>,
     /// Whether the last parameters are values of rows around the query: it runs the same way for all of them.
     pub has_outer: bool,
+    /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
+    pub locks_row_by_row: bool,
 }
 
 impl Inputs {
