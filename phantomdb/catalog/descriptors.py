@@ -18,6 +18,8 @@ from phantomdb.catalog.roles.descriptor import Database, Role
 #: The format of a table whose rows are written by themselves alone, of one with indexes or
 #: constraints, and of one whose indexes are over expressions or have conditions.
 FORMAT, FORMAT_WITH_RULES, FORMAT_WITH_FORMULAS = 1, 2, 3
+#: The format of a distributed or reference table.
+FORMAT_DISTRIBUTED = 4
 #: So many fields has one that says all.
 _FIELDS_WITH_RULES = 16
 #: What a descriptor says it is of.
@@ -343,6 +345,32 @@ class View:
         return [self.text, list(tables), *([types] if types else [])]
 
 
+@dataclass(frozen=True, slots=True)
+class Reference:
+    """The mark of a reference table, whose rows lie where those of a local table do."""
+
+    def fields(self) -> list[Any]:
+        """Return its stored form."""
+        return [1]
+
+
+@dataclass(frozen=True, slots=True)
+class Sharding:
+    """The shards of a distributed table: shard `i` is set `first_set + i`."""
+
+    column: int
+    first_set: int
+    count: int
+
+    def fields(self) -> list[Any]:
+        """Return its stored form."""
+        return [2, self.column, self.first_set, self.count]
+
+
+def _read_distribution(fields: Sequence[Any]) -> Reference | Sharding:
+    return Reference() if fields[0] == 1 else Sharding(*fields[1:4])
+
+
 def _fields(rule: Index | Check | ForeignKey | Comment) -> list[Any]:
     if isinstance(rule, Comment):
         return [getattr(rule, name) for name in rule.__slots__]
@@ -372,6 +400,13 @@ class Table:
     view: View | None = None
     #: `None` is the first role's, and nobody else's.
     access: Access | None = None
+    #: `None` is a local table.
+    distribution: Reference | Sharding | None = None
+
+    @property
+    def sharding(self) -> Sharding | None:
+        """Its shards, if it is distributed."""
+        return self.distribution if isinstance(self.distribution, Sharding) else None
 
     @property
     def kind(self) -> str:
@@ -394,13 +429,16 @@ class Table:
         ]
         rules.append(self.referenced_by)
         has_rules = any(rules)
-        says_view = self.view is not None or self.access is not None
+        says_access = self.access is not None or self.distribution is not None
+        says_view = self.view is not None or says_access
         if self.comments or says_view:
             rules.append([_fields(comment) for comment in self.comments])
         says_all = any(rules) or says_view
         format_number = FORMAT_WITH_RULES if has_rules else FORMAT
         if not all(index.is_plain for index in self.indexes):
             format_number = FORMAT_WITH_FORMULAS
+        if self.distribution is not None:
+            format_number = FORMAT_DISTRIBUTED
         return cbor2.dumps(
             [
                 format_number,
@@ -417,7 +455,8 @@ class Table:
                 *([sequence] if says_all or sequence else []),
                 *(rules if says_all else []),
                 *([self.view and self.view.fields()] if says_view else []),
-                *([self.access.write()] if self.access else []),
+                *([self.access and self.access.write()] if says_access else []),
+                *([self.distribution.fields()] if self.distribution else []),
             ]
         )
 
@@ -425,7 +464,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Read one; fields that a newer node appended are passed over."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_WITH_FORMULAS, f"a descriptor of format {values[0]}"
+        assert values[0] <= FORMAT_DISTRIBUTED, f"a descriptor of format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
@@ -451,6 +490,7 @@ class Table:
             tuple(Comment.read(comment) for comment in comments),
             View.read(view) if kind == VIEW else None,
             access and Access.read(access),
+            _read_distribution(values[19]) if values[0] == FORMAT_DISTRIBUTED else None,
         )
 
 

@@ -16,6 +16,7 @@ from phantomdb.catalog.descriptors import (
     Formula,
     Index,
     KeyExpression,
+    Sharding,
     Table,
 )
 from phantomdb.catalog.keys import number_value, value_number
@@ -104,6 +105,7 @@ def test_the_bytes_are_those_of_the_core() -> None:
         "flights_with_rules": WITH_RULES,
         "flights_with_constraints": WITH_CONSTRAINTS,
         "flights_with_formulas": WITH_FORMULAS,
+        "flights_distributed": replace(FLIGHTS, distribution=Sharding(2, 10, 32)),
     }
     for name, table in written.items():
         golden = bytes.fromhex((Path(__file__).parent / f"{name}.hex").read_text())
@@ -130,8 +132,8 @@ def test_fields_of_a_newer_node_are_passed_over(table: Table, more: list[object]
 
 def test_a_newer_format_is_not_read() -> None:
     values = cbor2.loads(FLIGHTS.encode())
-    with pytest.raises(AssertionError, match="format 4"):
-        Table.decode(cbor2.dumps([4, *values[1:]]))
+    with pytest.raises(AssertionError, match="format 5"):
+        Table.decode(cbor2.dumps([5, *values[1:]]))
 
 
 @given(U32)

@@ -3,6 +3,7 @@
 mod check;
 mod collation;
 mod descriptor;
+mod distribution;
 mod enumeration;
 mod namespace;
 mod object;
@@ -16,6 +17,7 @@ mod view;
 pub(crate) use check::REGCLASS_CAST;
 pub use collation::Collation;
 pub use descriptor::{Column, ColumnDefault, Identity, Table};
+pub use distribution::{Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, Sharding};
 pub use enumeration::Enumeration;
 pub(crate) use namespace::CATALOG_SET;
 pub use namespace::Namespace;

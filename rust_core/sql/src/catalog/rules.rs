@@ -9,8 +9,8 @@ use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_types::TypeId;
 
-use super::Collation;
 use super::descriptor::{Table, counted, skip};
+use super::{Collation, Distribution};
 
 /// An index, or what keeps a UNIQUE constraint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -211,6 +211,7 @@ impl Index {
             colocation: table.colocation,
             schema: table.schema.clone(),
             name: self.name.clone(),
+            distribution: Distribution::of_index(self, table),
             ..Table::default()
         }
     }

@@ -19,6 +19,7 @@ pub(crate) fn check_row(
     eval: &EvalContext,
 ) -> Result<()> {
     check_not_null(table, row, &eval.format)?;
+    check_distribution_value(table, row, eval)?;
     let held = eval.meter.held();
     for Checked { name, condition } in checks {
         let value = Scope::new(&[], eval).value(condition, row)?;
@@ -37,4 +38,20 @@ pub(crate) fn check_row(
     }
     eval.meter.settle(held);
     Ok(())
+}
+
+/// Refuses NULL in the distribution column, whether or not that is declared NOT NULL.
+fn check_distribution_value(table: &Table, row: &[Datum], eval: &EvalContext) -> Result<()> {
+    let is_null = |attnum: &u16| row.get(usize::from(*attnum) - 1).is_some_and(Datum::is_null);
+    let attnum = table.sharding().map(|sharding| sharding.column).filter(is_null);
+    let Some(column) = attnum.and_then(|attnum| table.column(attnum)) else { return Ok(()) };
+    let message = format!(
+        "null value in distribution column \"{}\" of relation \"{}\"",
+        column.name, table.name
+    );
+    Err(Error::new(sqlstate::NOT_NULL_VIOLATION, message)
+        .with_detail(format!("Failing row contains ({}).", shown_row(table, row, &eval.format)))
+        .with_hint("The distribution column chooses the shard of a row, so it needs a value.")
+        .with_table(&table.schema, &table.name)
+        .with_column(&column.name))
 }

@@ -156,7 +156,9 @@ impl Indexes {
         assigned: impl Fn(u16) -> bool,
     ) -> Self {
         // The row's key is in all of them.
-        let changes_key = table.primary_key.iter().any(|attnum| assigned(*attnum));
+        let distribution_column = table.sharding().map(|sharding| sharding.column);
+        let changes_key =
+            table.primary_key.iter().copied().chain(distribution_column).any(&assigned);
         Self::of(table, formulas, |index| changes_key || index.reads().into_iter().any(&assigned))
     }
 

@@ -280,6 +280,18 @@ pub(crate) fn check_same_key(table: &Table, new: &[Datum], key: &[u8]) -> Result
         .with_hint("Delete the row and insert it under the new key."))
 }
 
+/// The key that the row under `key` has with new values.
+///
+/// # Errors
+/// `54000` for a key over 8 KiB.
+fn updated_key(table: &Table, key: &[u8], new: &[Datum]) -> Result<Vec<u8>> {
+    if table.primary_key.is_empty() {
+        Ok(table.updated_hidden_key(key, new))
+    } else {
+        key_of(table, new)
+    }
+}
+
 /// Where a table's columns lie in its rows.
 pub fn layout_of(table: &Table) -> RowLayout {
     let types: Vec<TypeId> = table.columns.iter().map(|column| column.ty).collect();

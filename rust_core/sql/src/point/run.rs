@@ -353,7 +353,7 @@ impl PointRun<'_> {
                 let hidden = hidden_keys.get(at).ok_or_else(|| {
                     Error::internal("a table without a key needs a hidden key for each row")
                 })?;
-                hidden.to_vec()
+                table.hidden_key(hidden.to_vec(), &values)
             } else {
                 key_of(table, &values)?
             };

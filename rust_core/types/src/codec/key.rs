@@ -137,6 +137,95 @@ pub fn hash<'a>(value: impl Into<ValueRef<'a>>) -> u64 {
     mix(value, 0, &mut Vec::with_capacity(16))
 }
 
+/// The hash of an encoded column; equal to `hash` of its value. Stored rows are placed by it, so it must
+/// never change.
+pub fn hash_encoded(column: &[u8]) -> u64 {
+    xxh3_64_with_seed(column, 0)
+}
+
+/// Whether an encoded column is NULL.
+pub fn is_null(column: &[u8]) -> bool {
+    column == [NULL]
+}
+
+/// The length of the column of type `ty` at the start of `key`; `None` if no whole column is there.
+pub fn column_len(ty: TypeId, key: &[u8]) -> Option<usize> {
+    let len = match ty {
+        _ if *key.first()? == NULL => 1,
+        TypeId::BOOL => 1,
+        TypeId::CHAR => 2,
+        TypeId::FLOAT4 | TypeId::FLOAT8 => 9,
+        TypeId::UUID | TypeId::INTERVAL => 17,
+        TypeId::BYTEA | TypeId::JSON => bytes_len(key)?,
+        TypeId::NUMERIC => numeric_len(key)?,
+        // No stored key is longer, and the cut bounds the recursion.
+        TypeId::JSONB => json_len(&key[..key.len().min(KEY_BYTES_MAX)])?,
+        _ if ty.is_text() || ty == TypeId::BPCHAR => len_through(TEXT_END, key)?,
+        _ if ty.is_array() => array_len(ty, key)?,
+        _ => integer_len(key)?,
+    };
+    (len <= key.len()).then_some(len)
+}
+
+fn len_through(end: u8, key: &[u8]) -> Option<usize> {
+    Some(key.iter().position(|byte| *byte == end)? + 1)
+}
+
+fn integer_len(key: &[u8]) -> Option<usize> {
+    let header = *key.first()?;
+    let len = header.checked_sub(INTEGER_POSITIVE).unwrap_or_else(|| INTEGER_NEGATIVE - header);
+    (len <= 8).then_some(1 + usize::from(len))
+}
+
+fn bytes_len(key: &[u8]) -> Option<usize> {
+    // A zero of the value is followed by FF, so the first two zeros in a row are the end.
+    Some(key.windows(2).position(|pair| pair == BYTES_END)? + 2)
+}
+
+fn numeric_len(key: &[u8]) -> Option<usize> {
+    let end = match *key.first()? {
+        NUMERIC_POSITIVE => TEXT_END,
+        NUMERIC_NEGATIVE => !TEXT_END,
+        _ => return Some(1),
+    };
+    // An inverted integer header tells the same length.
+    let digits = 1 + integer_len(key.get(1..)?)?;
+    Some(digits + len_through(end, key.get(digits..)?)?)
+}
+
+fn array_len(ty: TypeId, key: &[u8]) -> Option<usize> {
+    let element = ty.element()?;
+    let mut len = if ty == TypeId::OIDVECTOR { integer_len(key)? } else { 0 };
+    while *key.get(len)? == ELEMENT {
+        len += 1 + column_len(element, key.get(len + 1..)?)?;
+    }
+    let dimensions = usize::from(*key.get(len + 1)?);
+    (0..2 * dimensions).try_fold(len + 2, |len, _| Some(len + integer_len(key.get(len..)?)?))
+}
+
+fn json_len(key: &[u8]) -> Option<usize> {
+    let (&kind, rest) = key.split_first()?;
+    let len = match kind {
+        1 | 2 => 0,
+        3 => bytes_len(rest)?,
+        4 => numeric_len(rest)?,
+        5 => 1,
+        6 | 7 => {
+            let mut len = integer_len(rest)?;
+            let count = rest.get(1..len)?.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
+            for _ in 0..count {
+                if kind == 7 {
+                    len += bytes_len(rest.get(len..)?)?;
+                }
+                len += json_len(rest.get(len..)?)?;
+            }
+            len
+        }
+        _ => return None,
+    };
+    Some(1 + len)
+}
+
 /// A hash of the value's key and of a hash before it; `bytes` is empty and is scratch.
 pub(crate) fn mix<'a>(value: impl Into<ValueRef<'a>>, seed: u64, bytes: &mut Vec<u8>) -> u64 {
     encode_column(value, bytes);

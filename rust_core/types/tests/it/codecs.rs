@@ -174,6 +174,31 @@ proptest! {
     }
 
     #[test]
+    fn a_key_splits_into_its_columns_which_hash_as_their_values((types, values) in row()) {
+        let mut bytes = Vec::new();
+        values.iter().for_each(|value| key::encode_column(value, &mut bytes));
+        let mut rest = bytes.as_slice();
+        for (ty, value) in types.iter().zip(&values) {
+            let column;
+            (column, rest) = rest.split_at(key::column_len(*ty, rest).unwrap());
+            prop_assert_eq!(key::hash_encoded(column), key::hash(value));
+            prop_assert_eq!(key::is_null(column), value.is_null());
+            for cut in 0..column.len() {
+                prop_assert_eq!(key::column_len(*ty, &column[..cut]), None);
+            }
+        }
+        prop_assert!(rest.is_empty());
+    }
+
+    #[test]
+    fn no_bytes_have_a_column_longer_than_themselves(
+        ty in types(),
+        bytes in prop::collection::vec(prop_oneof![0_u8..8, 0x76_u8..0x8A, any::<u8>()], 0..24),
+    ) {
+        prop_assert!(key::column_len(ty, &bytes).is_none_or(|len| len <= bytes.len()));
+    }
+
+    #[test]
     fn rows_give_back_what_was_put_in((types, values) in row(), older in 0_usize..20) {
         let layout = RowLayout::new(&types);
         let mut bytes = Vec::new();

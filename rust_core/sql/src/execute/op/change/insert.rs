@@ -5,7 +5,7 @@
 //! there is changed (DO UPDATE), which may happen to each once.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Map, Result};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{BATCH_ROWS, Batch, Datum};
 
@@ -19,7 +19,7 @@ use crate::execute::op::{Operator, Progress, StepContext, Writer};
 use crate::execute::program::{Program, narrow};
 use crate::execute::{
     RowWrite, Seen, StoredRow, changed_twice, check_row, check_same_key, duplicate_key, key_of,
-    layout_of,
+    layout_of, updated_key,
 };
 
 /// Where the rows come from.
@@ -71,9 +71,11 @@ pub(in crate::execute) struct InsertRows {
     rows: usize,
     keys: KeyTable,
     writes: Vec<RowWrite>,
+    /// The old keys of rows that DO UPDATE has moved to another shard, by their new ones.
+    came_from: Map<Arc<[u8]>, Arc<[u8]>>,
     entries: EntryWrites,
     written_bytes: usize,
-    /// How many writes were taken before the end.
+    /// How many written rows were taken before the end.
     taken: u64,
     held: Reservation,
     held_entries: Reservation,
@@ -92,6 +94,7 @@ impl InsertRows {
             rows: 0,
             keys: KeyTable::default(),
             writes: Vec::new(),
+            came_from: Map::new(),
             written_bytes: 0,
             taken: 0,
             held: Reservation::new("Insert"),
@@ -165,18 +168,19 @@ impl InsertRows {
             return key_of(&self.parts.table, values);
         }
         let missing = || Error::internal("a table without a key needs a hidden key for each row");
-        match &self.parts.rows {
+        let id = match &self.parts.rows {
             NewRows::Written { .. } => {
-                Ok(self.parts.hidden_keys.get(self.rows).ok_or_else(missing)?.to_vec())
+                self.parts.hidden_keys.get(self.rows).ok_or_else(missing)?.to_vec()
             }
             // They share one, which their number follows.
             NewRows::Found { .. } => {
                 let mut key = self.parts.hidden_keys.first().ok_or_else(missing)?.to_vec();
                 let number = u32::try_from(self.rows).expect("memory ends before numbers do");
                 key.extend(number.to_be_bytes());
-                Ok(key)
+                key
             }
-        }
+        };
+        Ok(self.parts.table.hidden_key(id, values))
     }
 
     fn write(
@@ -240,24 +244,34 @@ impl InsertRows {
         }
         check_row(&self.parts.table, &self.parts.checks, &new, cx.eval)?;
         check_same_key(&self.parts.table, &new, &key)?;
-        self.move_entries(&old, &new, &key, cx)?;
-        self.write(key, &new, Seen::Version(stored.version), cx)?;
+        let new_key = updated_key(&self.parts.table, &key, &new)?;
+        self.move_entries((&old, &key), (&new, &new_key), cx)?;
+        let mut seen = Seen::Version(stored.version);
+        if new_key != key {
+            if !self.parts.table.referenced_by.is_empty() {
+                self.came_from.insert(new_key.as_slice().into(), key.as_slice().into());
+            }
+            self.keys.insert(&key);
+            self.written_bytes += RowWrite::OWN_BYTES + key.len();
+            self.writes.push(RowWrite { table: self.parts.table.clone(), key, row: None, seen });
+            seen = Seen::Nothing;
+        }
+        self.write(new_key, &new, seen, cx)?;
         Ok(Some(new))
     }
 
     /// The entries of a row go where its new values are.
     fn move_entries(
         &mut self,
-        old: &[Datum],
-        new: &[Datum],
-        key: &[u8],
+        (old, old_key): (&[Datum], &[u8]),
+        (new, key): (&[Datum], &[u8]),
         cx: &StepContext<'_>,
     ) -> Result<()> {
         let table = self.parts.table.clone();
-        let before = self.entries.indexes.entries(old, key, cx.eval)?;
+        let before = self.entries.indexes.entries(old, old_key, cx.eval)?;
         let after = self.entries.indexes.entries(new, key, cx.eval)?;
         for (at, (before, after)) in before.into_iter().zip(after).enumerate() {
-            if before == after {
+            if before == after && old_key == key {
                 continue;
             }
             self.entries.leave(at, before, (&table, cx.storage))?;
@@ -350,7 +364,7 @@ impl Writer for InsertRows {
 
     fn take_writes(&mut self) -> Vec<RowWrite> {
         self.written_bytes = 0;
-        self.taken += self.writes.len() as u64;
+        self.taken += self.writes.iter().filter(|write| write.row.is_some()).count() as u64;
         std::mem::take(&mut self.writes)
     }
 
@@ -358,5 +372,9 @@ impl Writer for InsertRows {
         let mut writes = self.take_writes();
         writes.extend(self.entries.finish());
         (self.taken, writes)
+    }
+
+    fn moved(&mut self) -> Map<Arc<[u8]>, Arc<[u8]>> {
+        std::mem::take(&mut self.came_from)
     }
 }

@@ -17,7 +17,7 @@ use crate::execute::key_table::KeyTable;
 use crate::execute::memory::Reservation;
 use crate::execute::op::{Operator, Progress, StepContext, Writer};
 use crate::execute::program::Program;
-use crate::execute::{RowWrite, Seen, check_row, duplicate_key, key_of, layout_of};
+use crate::execute::{RowWrite, Seen, check_row, duplicate_key, layout_of, updated_key};
 
 /// What a key of the result costs beside its bytes: a node of the map and the write itself.
 const WRITE_BYTES: usize = 160;
@@ -91,9 +91,7 @@ pub(in crate::execute) struct Modify {
 impl Modify {
     /// See `ModifyParts`.
     pub fn new(parts: ModifyParts) -> Self {
-        let is_key = |column: usize| {
-            parts.table.primary_key.iter().any(|attnum| usize::from(*attnum) == column + 1)
-        };
+        let is_key = |column: usize| parts.table.is_key_column(column as u16 + 1);
         let changes_key = match &parts.change {
             Change::Delete => false,
             Change::Update(assignments) => assignments.iter().any(|(column, _)| is_key(*column)),
@@ -236,8 +234,11 @@ impl Modify {
         self.layout.encode(&values, &mut bytes)?;
         self.hold(key.len() + bytes.len() + WRITE_BYTES, cx)?;
         self.written_bytes += RowWrite::OWN_BYTES + key.len() + bytes.len();
-        let new_key =
-            if self.changes_key { key_of(&table, &values)?.into() } else { Arc::clone(&key) };
+        let new_key = if self.changes_key {
+            updated_key(&table, &key, &values)?.into()
+        } else {
+            Arc::clone(&key)
+        };
         self.move_entries(&values, entries, (&key, &new_key), cx)?;
         if new_key == key {
             self.writes.insert(key, (Some(bytes), seen));

@@ -27,7 +27,7 @@ use crate::execute::foreign::{
 use crate::execute::memory::Reservation;
 use crate::execute::op::{Operator, Progress, StepContext, Writer};
 use crate::execute::scalar::{NoColumns, Scope};
-use crate::execute::{LockedRow, RowSource, RowWrite, Seen, check_row, duplicate_key, key_of};
+use crate::execute::{LockedRow, RowSource, RowWrite, Seen, check_row, duplicate_key, updated_key};
 use due::{All, Due};
 use written::Rows;
 
@@ -414,9 +414,7 @@ impl References {
         let (mut at_key, mut bytes) = (Arc::clone(&key), Vec::new());
         if let Some(new) = &new {
             rows.layout.encode(new, &mut bytes)?;
-            if !table.primary_key.is_empty() {
-                at_key = key_of(&table, new)?.into();
-            }
+            at_key = updated_key(&table, &key, new)?.into();
         }
         let written = bytes.len() + key.len() + at_key.len();
         if at_key != key {

@@ -1,0 +1,200 @@
+//! The stored form of descriptors.
+
+use super::*;
+use crate::catalog::{Formula, Grant, IndexKey, KeyExpression, Referential, ViewTable, ViewType};
+
+pub(crate) fn flights() -> Table {
+    let column = |name: &str, ty, not_null| Column { not_null, ..Column::new(name, ty) };
+    Table {
+        oid: 16_385,
+        version: 1,
+        storage_id: 16_386,
+        colocation: 1,
+        schema: "public".into(),
+        name: "flights".into(),
+        columns: vec![
+            column("carrier", TypeId::TEXT, true),
+            column("flight", TypeId::INT4, true),
+            column("delay", TypeId::FLOAT8, false),
+        ],
+        primary_key: vec![1, 2],
+        primary_key_name: "flights_pkey".into(),
+        ..Table::default()
+    }
+}
+
+#[test]
+fn a_descriptor_round_trips() {
+    let table = flights();
+    assert_eq!(Table::decode(&table.encode()), Ok(table));
+}
+
+#[test]
+fn a_collation_of_its_own_is_kept() {
+    let mut table = flights();
+    table.columns[0].collation = Collation::Posix;
+    assert_eq!(Table::decode(&table.encode()), Ok(table));
+}
+
+#[test]
+fn defaults_and_sequences_come_back() {
+    let mut table = flights();
+    table.columns[1].default = Some(ColumnDefault::Expression("1 + 2".into()));
+    for how in [Identity::Serial, Identity::ByDefault, Identity::Always] {
+        table.columns[2].default = Some(ColumnDefault::Sequence(7, how));
+        table.columns[2].missing = (how == Identity::Always).then(|| vec![0; 8]);
+        table.columns[2].is_dropped = how != Identity::Serial;
+        assert_eq!(Table::decode(&table.encode()), Ok(table.clone()));
+    }
+    let (ty, owner) = (TypeId::INT4, Some((table.oid, 3)));
+    let (start, increment, min, max) = (5, -5, -50, 50);
+    let restart = Some(7);
+    let of = Sequence { ty, start, restart, increment, min, max, cycles: true, cache: 1, owner };
+    let table = Table { columns: vec![], primary_key: vec![], sequence: Some(of), ..table };
+    assert_eq!(Table::decode(&table.encode()), Ok(table));
+}
+
+fn with_rules() -> Table {
+    let key = |column, descending| IndexKey { column, descending, nulls_first: descending };
+    let index = Index {
+        oid: 16_400,
+        storage_id: 16_401,
+        name: "flights_delay".into(),
+        keys: vec![key(3, true), key(1, false)],
+        is_unique: true,
+        ..Index::default()
+    };
+    let (condition, shown) = ("($3 > 0)".into(), "$3 > 0".into());
+    let check = Check { oid: 16_402, name: "late".into(), condition, shown, is_unproven: false };
+    let foreign_key = ForeignKey {
+        oid: 16_403,
+        name: "flights_carrier_fkey".into(),
+        columns: vec![1],
+        parent: 16_385,
+        parent_columns: vec![1],
+        on_delete: Referential::Cascade,
+        on_update: Referential::NoAction,
+        ..ForeignKey::default()
+    };
+    Table {
+        indexes: vec![index],
+        checks: vec![check],
+        foreign_keys: vec![foreign_key],
+        referenced_by: vec![16_385],
+        ..flights()
+    }
+}
+
+/// With an index over `lower(carrier)` of the flights that were late.
+fn with_formulas() -> Table {
+    let mut table = with_rules();
+    let formula = |text: &str, shown: &str| Formula { text: text.into(), shown: shown.into() };
+    let index = table.indexes.first_mut().expect("it has one");
+    index.keys.push(IndexKey { column: 0, descending: false, nulls_first: false });
+    index.expressions.push(KeyExpression {
+        name: "lower".into(),
+        ty: TypeId::TEXT,
+        collation: Collation::Default,
+        formula: formula("lower($1)", "lower($1)"),
+        is_call: true,
+    });
+    index.condition = Some(formula("($3 > 0)", "$3 > 0"));
+    table
+}
+
+#[test]
+fn the_bytes_are_those_of_the_python_half() {
+    for (table, golden) in [
+        (flights(), include_str!("../../../../../tests/unit/catalog/flights.hex")),
+        (with_rules(), include_str!("../../../../../tests/unit/catalog/flights_with_rules.hex")),
+        (
+            with_formulas(),
+            include_str!("../../../../../tests/unit/catalog/flights_with_formulas.hex"),
+        ),
+    ] {
+        let bytes = table.encode();
+        let hex = bytes.iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"));
+        assert_eq!(hex, golden.trim());
+        assert_eq!(Table::decode(&bytes), Ok(table));
+    }
+}
+
+#[test]
+fn comments_and_rights_come_back_with_rules_and_without() {
+    let comment = Comment { class: 1259, oid: 16_385, column: 2, text: "late".into() };
+    let grant = Grant { grantee: 0, grantor: 10, rights: 3, options: 2 };
+    let grants = [None, Some(vec![]), Some(vec![grant, grant])];
+    for table in [flights(), with_rules()] {
+        let table = Table { comments: vec![comment.clone()], ..table };
+        assert_eq!(Table::decode(&table.encode()), Ok(table.clone()));
+        for grants in grants.clone() {
+            let access = Access { owner: 20_000, grants };
+            let silent = Table { access: access.clone(), comments: Vec::new(), ..table.clone() };
+            for table in [silent, Table { access, ..table.clone() }] {
+                assert_eq!(Table::decode(&table.encode()), Ok(table));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_view_keeps_its_tables_and_types() {
+    let columns = vec![(1, "carrier".to_owned()), (3, "delay".to_owned())];
+    let (schema, name) = (String::new(), "flights".to_owned());
+    let seen = ViewTable { schema, name, oid: 16_385, columns, used: vec![3] };
+    let text = "SELECT delay FROM flights".to_owned();
+    let table = Table {
+        oid: 16_500,
+        columns: vec![Column::new("delay", TypeId::FLOAT8)],
+        primary_key: vec![],
+        view: Some(View { text, tables: vec![seen], types: vec![] }),
+        ..flights()
+    };
+    let mut typed = table.clone();
+    let (schema, name) = ("public".to_owned(), "mood".to_owned());
+    let labels = vec![(7, "sad".to_owned()), (9, "happy".to_owned())];
+    typed.view.as_mut().unwrap().types.push(ViewType { schema, name, oid: 20_002, labels });
+    for table in [table, typed] {
+        let bytes = table.encode();
+        assert!((0..bytes.len()).all(|end| Table::decode(&bytes[..end]).is_err()));
+        assert_eq!(Table::decode(&bytes), Ok(table));
+    }
+}
+
+#[test]
+fn a_rule_over_no_column_is_refused() {
+    let mut table = with_rules();
+    table.indexes[0].keys[0].column = 4;
+    assert!(Table::decode(&table.encode()).is_err());
+    // An expression that is not said, and a condition over no column.
+    table.indexes[0].keys[0].column = 0;
+    assert!(Table::decode(&table.encode()).is_err());
+    let mut table = with_formulas();
+    table.indexes[0].condition.as_mut().unwrap().text = "($4 > 0)".into();
+    assert!(Table::decode(&table.encode()).is_err());
+    for bytes in [with_rules().encode(), with_formulas().encode()] {
+        assert!((0..bytes.len()).all(|end| Table::decode(&bytes[..end]).is_err()));
+    }
+}
+
+#[test]
+fn fields_of_a_newer_release_are_passed_over() {
+    let mut bytes = flights().encode();
+    assert_eq!(bytes[0], 0x8B, "an array of 11");
+    bytes[0] = 0x8C;
+    bytes.push(0xf6);
+    assert_eq!(Table::decode(&bytes), Ok(flights()));
+}
+
+#[test]
+fn bytes_that_are_cut_or_newer_are_refused_by_name() {
+    let bytes = flights().encode();
+    for end in 0..bytes.len() {
+        let error = Table::decode(&bytes[..end]).expect_err("cut");
+        assert_eq!(error.sqlstate, sqlstate::DATA_CORRUPTED);
+    }
+    let mut newer = bytes;
+    newer[1] = 5;
+    let error = Table::decode(&newer).expect_err("newer");
+    assert_eq!(error.sqlstate, sqlstate::FEATURE_NOT_SUPPORTED);
+}
