@@ -173,6 +173,12 @@ class Reactor:
     def look(self, token: int) -> None:
         """End at once: what is shown then is not older than this call."""
 
+    def distributed_tables(self, token: int) -> None:
+        """List the distributed and reference tables of all databases."""
+
+    def add_group(self, group: int) -> None:
+        """Add this node's replica of the next shard group; any other group is ignored."""
+
     def campaign(self, groups: list[int]) -> None:
         """Begin elections."""
 

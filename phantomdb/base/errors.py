@@ -3,6 +3,7 @@
     PhantomError
     ├── UsageError               an invalid option, address or request
     ├── NotSupported     0A000   a feature that this release lacks
+    ├── LimitExceeded    54000   a request beyond a stated limit
     ├── Refused                  not allowed in the node's or cluster's current state
     │   ├── NotFormed    55000   the data directory belongs to no cluster yet
     │   ├── InUse        55006   another process has the directory or the port
@@ -62,6 +63,10 @@ class UsageError(PhantomError, sqlstate="22023"):
 
 class NotSupported(PhantomError, sqlstate="0A000"):
     """A feature that this release lacks."""
+
+
+class LimitExceeded(PhantomError, sqlstate="54000"):
+    """A request beyond a stated limit."""
 
 
 class Refused(PhantomError, sqlstate="55000"):

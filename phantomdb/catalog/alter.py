@@ -29,6 +29,7 @@ from phantomdb.catalog.descriptors import (
     SequenceOptions,
     Table,
 )
+from phantomdb.catalog.distribution import tables as distribution
 from phantomdb.catalog.foreign_keys import (
     Draft,
     NewForeignKey,
@@ -378,6 +379,7 @@ def _drop_column(
 
 def without_column(table: Table, at: int) -> Table:
     """Return a table without the column of a place. Raises `NotSupported` for one of its key."""
+    distribution.check_drop(table, at + 1)
     if at + 1 in table.primary_key:
         raise NotSupported("DROP COLUMN of a primary key is not supported")
     column = table.columns[at]
@@ -444,8 +446,8 @@ def _add_key(
             raise DuplicateColumn(f'column "{column}" appears twice in primary key constraint')
         key.append(at + 1)
         keyed = _with(keyed, at, replace(keyed.columns[at], not_null=True))
-    copied = tuple(replace(column, default=None) for column in table.columns)
-    rows = Table(number, 1, table.storage_id, table.colocation, table.schema, old, copied, (), "")
+    distribution.check_primary_key(table, key)
+    rows = distribution.old_rows(table, old, number)
     keyed = replace(keyed, storage_id=storage_id, primary_key=tuple(key), primary_key_name=name)
     return keyed, None, {number: rows}
 
@@ -464,6 +466,7 @@ def _set_not_null(table: Table, name: str) -> Altered:
 
 def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: str) -> Altered:
     at = _place(table, name)
+    distribution.check_new_type(table, at + 1, type_oid)
     new = replace(table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation)
     return _with(table, at, new), None
 
@@ -482,18 +485,7 @@ def _check_alone(draft: Draft, table: Table, name: str) -> None:
 
 def _move_rows(table: Table, old: str, number: int, storage_id: int) -> Altered:
     """Give the rows of a table another one until they are written anew."""
-    copied = tuple(replace(column, default=None) for column in table.columns)
-    rows = Table(
-        number,
-        1,
-        table.storage_id,
-        table.colocation,
-        table.schema,
-        old,
-        copied,
-        table.primary_key,
-        table.primary_key_name,
-    )
+    rows = distribution.old_rows(table, old, number)
     columns = tuple(replace(column, missing=None) for column in table.columns)
     return replace(table, storage_id=storage_id, columns=columns), None, {number: rows}
 

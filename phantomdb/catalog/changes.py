@@ -28,10 +28,13 @@ from phantomdb.catalog.descriptors import (
     Column,
     Descriptor,
     Enumeration,
+    Namespace,
     SequenceOptions,
     Table,
     decode_any,
 )
+from phantomdb.catalog.distribution import extension
+from phantomdb.catalog.distribution import tables as distribution
 from phantomdb.catalog.foreign_keys import MANY, Draft, NewForeignKey, release, release_defaults
 from phantomdb.catalog.indexes import CreateIndex, DropIndex, NewIndex, RenameIndex
 from phantomdb.catalog.keys import FIRST_SET
@@ -245,6 +248,9 @@ Change = (
     | enumerations.CreateType
     | enumerations.AlterType
     | enumerations.DropTypes
+    | distribution.Distribute
+    | extension.CreateCitus
+    | extension.DropCitus
 )
 
 
@@ -269,13 +275,25 @@ def _decode(encoded: list[Any]) -> Change:
     connected = [decode_any(it) for it in encoded_related]
     related = tuple(it for it in connected if isinstance(it, Table))
     types = tuple(it for it in connected if isinstance(it, Enumeration))
-    other = enumerations.decode(kind, fields, found, related) or namespaces.decode(
-        kind, fields, found, (related, types)
+    other = (
+        enumerations.decode(kind, fields, found, related)
+        or namespaces.decode(kind, fields, found, (related, types))
+        or extension.decode(kind, fields, found)
     )
     if other is not None:
         return other
-    there = tuple(it for it in found if it is None or isinstance(it, Table))
     keys = tuple(NewForeignKey.read(key) for key in encoded_keys)
+    return _decode_of_relations([kind, *fields], found, related, keys)
+
+
+def _decode_of_relations(
+    change: list[Any],
+    found: tuple[Table | Namespace | Enumeration | None, ...],
+    related: tuple[Table, ...],
+    keys: tuple[NewForeignKey, ...],
+) -> Change:
+    kind, *fields = change
+    there = tuple(it for it in found if it is None or isinstance(it, Table))
     match kind:
         case "create_table":
             return replace(_create_table(fields, there), related=related, foreign_keys=keys)
@@ -310,6 +328,8 @@ def _decode(encoded: list[Any]) -> Change:
             return grants.decode(
                 fields, tuple(it for it in found if not isinstance(it, Enumeration))
             )
+        case "distribute":
+            return distribution.decode(fields, there)
         case "clear_schema":
             return ClearSchema(fields[0], related)
     raise AssertionError(f"a schema change of kind {kind}")

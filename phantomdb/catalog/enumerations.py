@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import PhantomError, Remark, UsageError
+from phantomdb.base.errors import LimitExceeded, PhantomError, Remark, UsageError
 from phantomdb.catalog.alter import DuplicateObject, without_column
 from phantomdb.catalog.decisions import (
     Decision,
@@ -40,7 +40,7 @@ class DuplicateLabel(PhantomError, sqlstate="23505"):
     """A type would have the same label twice."""
 
 
-class TooManyLabels(PhantomError, sqlstate="54000"):
+class TooManyLabels(LimitExceeded):
     """There are too many labels, in total or in one gap."""
 
 

@@ -9,6 +9,8 @@ SYSTEM_GROUP = 1
 ROWS_GROUP = 2
 #: The colocation set of users' tables, which is in `ROWS_GROUP`.
 FIRST_SET = 1
+#: The first set that holds a shard. Set `n` is Raft group `n + 1`.
+FIRST_SHARD_SET = 2
 
 #: Nodes by id; counters by number.
 NODES = 1
@@ -20,6 +22,8 @@ TOKENS = 17
 AUDIT = 18
 DECISIONS = 19
 HISTORY = 20
+#: The ranges of sets that are allocated for shards, by their first set.
+SHARD_RANGES = 21
 
 #: The OID counter, and its first value. As in PostgreSQL, users' objects have no lower OID.
 OID_COUNTER = 1

@@ -7,7 +7,7 @@ import click
 #: Each command's module, which is imported only when the command runs.
 _COMMANDS = {name: name for name in ("start", "status", "demo", "cert", "saga")} | {
     name: f"operate.{name}"
-    for name in ("stop", "ha", "node", "proxy", "decision", "token", "audit")
+    for name in ("stop", "ha", "node", "shard", "proxy", "decision", "token", "audit")
 }
 
 
@@ -42,6 +42,7 @@ phantomdb saga work MODULE          run sagas; also list, retry or abort them
 phantomdb ha switchover             change the primary
 phantomdb proxy haproxy             print an HAProxy configuration
 phantomdb node list                 list the members
+phantomdb shard list                list the shards and their leaders
 phantomdb stop --address H:P        drain and stop a node
 phantomdb decision list             show cluster events and their causes
 phantomdb token create ROLE         create a token for the admin API

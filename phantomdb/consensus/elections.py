@@ -23,6 +23,8 @@ WAVE_STEP_S = 0.1
 #: The extra delay of a node that is stopping or has a full or stalled disk, in lease promises. It
 #: exceeds an election timeout plus all ranks, so such a node leads only if no other can.
 UNFIT_DELAY_SUPPORTS = 3.0
+#: The primary leads the groups up to this number.
+_PRIMARY_GROUPS = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +33,20 @@ class Wave:
 
     delay_s: float
     groups: tuple[int, ...]
+
+
+def succession(group: int, voters: Sequence[int]) -> list[int]:
+    """Return the voters in the order in which they campaign in a group.
+
+    The first rotates by group number, which spreads the leaders. The others rotate too, so that the
+    groups of a failed node are shared out evenly. Groups 1 and 2 have the same order, so that the
+    primary leads both.
+    """
+    order = sorted(voters)
+    turn, at = divmod(1 if group <= _PRIMARY_GROUPS else group, len(order))
+    others = order[at + 1 :] + order[:at]
+    skip = turn % max(len(others), 1)
+    return [order[at], *others[skip:], *others[:skip]]
 
 
 def plan(
@@ -44,15 +60,14 @@ def plan(
 ) -> list[Wave]:
     """Return the campaign waves for the groups that are due, the system group first.
 
-    The first campaigner rotates by group number, which spreads the leaders. An unfit node goes
-    last. `jitter` returns a number in [0, 1).
+    Nodes go in the order of `succession`, but an unfit node goes last.
+    `jitter` returns a number in [0, 1).
     """
     first_s = 0.0 if is_fit else UNFIT_DELAY_SUPPORTS * network.support_s
     beat_s = network.heartbeat_s
-    order = sorted(voters)
     ranked: dict[int, list[int]] = {}
     for group in sorted(set(due)):
-        rank = (order.index(node) - group) % len(order)
+        rank = succession(group, voters).index(node)
         ranked.setdefault(rank, []).append(group)
     waves = []
     for rank, groups in sorted(ranked.items()):

@@ -94,6 +94,11 @@ class SlowStatementsLeftOut:
 
 
 @dataclass(frozen=True, slots=True)
+class ShardsAllocated:
+    """A new range of shards was applied here, so its groups must be added."""
+
+
+@dataclass(frozen=True, slots=True)
 class TablesLeft:
     """A session has ended that may have left temporary tables."""
 
@@ -263,6 +268,7 @@ Event = (
     | ClockChanged
     | SlowStatement
     | SlowStatementsLeftOut
+    | ShardsAllocated
     | TablesLeft
     | SupportWithdrawn
     | LeaderLost
@@ -331,6 +337,8 @@ def _of_core(encoded: bytes) -> Event:
             return SlowStatement(**fields[0])
         case "slow_statements_left_out":
             return SlowStatementsLeftOut(*fields)
+        case "shards_allocated":
+            return ShardsAllocated()
         case "tables_left":
             return TablesLeft()
         case "support_withdrawn":

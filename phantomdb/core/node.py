@@ -62,6 +62,9 @@ class Node:
         self.members: dict[int, tuple[str, str]] = {n: (name, at) for n, name, at in members}
         #: The message that founded the cluster; empty if the directory holds none.
         self.charter: bytes = charter
+        #: The last status as the core wrote it, and decoded. It is read often and, when idle,
+        #: never changes; decoding costs time for each group.
+        self._status: tuple[bytes, list[GroupStatus]] = (b"", [])
         #: Colocation set to the group that holds its rows.
         self.groups: dict[int, int] = {of: group for of, [[group, _]] in cbor2.loads(placement)}
 
@@ -137,7 +140,10 @@ class Node:
 
     def status(self) -> list[GroupStatus]:
         """Return what is known of each group."""
-        return decode_status(self._core.status())
+        encoded = self._core.status()
+        if encoded != self._status[0]:
+            self._status = encoded, decode_status(encoded)
+        return list(self._status[1])
 
     def group(self, number: int) -> GroupStatus:
         """Return what is known of one."""
@@ -160,6 +166,10 @@ class Node:
         await self._reactor.ask(self._core.look)
 
     # Groups.
+
+    def add_group(self, group: int) -> None:
+        """Add this node's replica of the next shard group. Any other group is ignored."""
+        self._core.add_group(group)
 
     def campaign(self, groups: Sequence[int]) -> None:
         """Begin elections; where that is not possible, nothing happens."""
@@ -216,6 +226,11 @@ class Node:
         """Return the schemas of temporary tables that this node knows of."""
         found = await self._reactor.ask(self._core.temporary_schemas)
         return [TemporarySchema(*fields) for fields in cbor2.loads(cast("bytes", found))]
+
+    async def distributed_tables(self) -> list[tuple[str, bytes]]:
+        """Return the database and the descriptor of each distributed or reference table."""
+        found = await self._reactor.ask(self._core.distributed_tables)
+        return [(database, table) for database, table in cbor2.loads(cast("bytes", found))]
 
     async def role(self, name: str, whence: str) -> KnownRole:
         """Return what this node knows of a role that somebody from there wants to be."""

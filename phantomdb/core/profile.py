@@ -32,6 +32,18 @@ class Other(NamedTuple):
     lag_us: int | None
 
 
+class ShownNode(NamedTuple):
+    """A member with its SQL address, as `pg_dist_node` shows it."""
+
+    node: int
+    name: str
+    host: str
+    port: int
+    is_active: bool
+    #: The nodes that it has links to, itself included; empty if unknown.
+    linked: Sequence[int]
+
+
 class Profile(NamedTuple):
     """All of it; `phase` is `starting`, `serving` or `stopping`."""
 
@@ -45,6 +57,7 @@ class Profile(NamedTuple):
     others: Sequence[Other] = ()
     #: What all sessions begin with.
     settings: Sequence[tuple[str, str]] = ()
+    members: Sequence[ShownNode] = ()
 
 
 def check_setting(name: str, value: str) -> None:

@@ -5,6 +5,7 @@ Until the node's core is open, there are only those of listeners.
 
 import logging
 
+from phantomdb.catalog.keys import SYSTEM_GROUP
 from phantomdb.cluster.availability.event_history import EventHistory
 from phantomdb.cluster.availability.roster import Roster
 from phantomdb.cluster.control import Control
@@ -33,6 +34,7 @@ from phantomdb.core.events import (
     MemberTooFarBehind,
     NetworkChanged,
     SessionWants,
+    ShardsAllocated,
     SlowStatement,
     SlowStatementsLeftOut,
     SlowTurn,
@@ -46,6 +48,7 @@ from phantomdb.node.logs.statements import log_left_out, log_slow
 from phantomdb.node.stopping import Stopping
 from phantomdb.serve.admin.dispatch import AdminApi
 from phantomdb.session.decisions import Decisions
+from phantomdb.sharding.groups import ShardGroups
 
 logger = logging.getLogger(__name__)
 
@@ -97,7 +100,9 @@ class Events:
         disk_log: DiskLog,
         roster: Roster,
         event_history: EventHistory,
+        shard_groups: ShardGroups,
     ) -> None:
+        self._shard_groups = shard_groups
         self._roster = roster
         self._event_history = event_history
         self._listeners = listeners
@@ -129,6 +134,8 @@ class Events:
                 self._disk_log.changed(event)
             case ClockChanged():
                 self._clock_log.changed(event)
+            case ShardsAllocated():
+                self._shard_groups.on_allocated()
             case TablesLeft():
                 self._orphaned_schemas.has_more()
             case SlowStatement():
@@ -148,7 +155,8 @@ class Events:
                 )
             case BecameLeader(group, term):
                 logger.info("became_leader %s", [group, term])
-                self._event_history.look()
+                if group == SYSTEM_GROUP:
+                    self._event_history.look()
             case LostLeadership(group, term, why):
                 logger.info("lost_leadership %s", [group, term, why])
             case MemberTooFarBehind(group, node, first):

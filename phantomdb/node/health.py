@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from datetime import datetime
 
 from phantomdb.base.settings import Network
@@ -14,7 +15,7 @@ from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.membership import Member, Membership
 from phantomdb.cluster.reports import Reports
 from phantomdb.core import GroupStatus, Node
-from phantomdb.core.profile import SERVER_VERSION, Other, Profile
+from phantomdb.core.profile import SERVER_VERSION, Other, Profile, ShownNode
 from phantomdb.serve.health import (
     ClusterHealth,
     DiskSizes,
@@ -119,9 +120,19 @@ class NodeHealth:
             more["dcs_last_seen"] = round(self._node.now().timestamp() - own.lag.ms / 1_000)
         more |= {"pause": True} if known.is_paused else {}
         tags, settings = [*own.report.tags.items()], [*known.parameters.items()]
-        return Profile(
-            phase, "", _described(own.name, self._scope, more), tags, own.lag, others, settings
-        )
+        described = _described(own.name, self._scope, more)
+        members = [self._shown(seen) for seen in self._roster.members()]
+        return Profile(phase, "", described, tags, own.lag, others, settings, members)
+
+    def _shown(self, seen: Seen) -> ShownNode:
+        host, port = "", 0
+        # Empty until the member has announced its listeners.
+        with suppress(ValueError):
+            address = Address.parse(self._membership.members[seen.node].pg)
+            host, port = address.host, address.port
+        is_active = seen.state not in AWAY
+        linked = seen.report.linked if seen.report and is_active else []
+        return ShownNode(seen.node, seen.name, host, port, is_active, linked)
 
     def _other(self, seen: Seen) -> Other:
         address = self._membership.peer_address(seen.node)

@@ -1,11 +1,14 @@
 """What a node has once its core is open: each service, made with those that it needs."""
 
+from functools import partial
 from importlib.metadata import version
 
 import trio
 
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
+from phantomdb.catalog.keys import ROWS_GROUP
+from phantomdb.cluster.availability.candidates import as_leader
 from phantomdb.cluster.availability.configuration import Configured
 from phantomdb.cluster.availability.event_history import EventHistory
 from phantomdb.cluster.availability.roster import Roster
@@ -26,6 +29,8 @@ from phantomdb.node.housekeeping import Housekeeper
 from phantomdb.node.logs.disks import DiskLog
 from phantomdb.node.stopping import Stopping
 from phantomdb.session.decisions import Decisions
+from phantomdb.sharding.groups import ShardGroups
+from phantomdb.sharding.leaders import Candidate, LeaderBalancer
 from phantomdb.wire.messages import NodeReport
 
 #: Between two looks whether every group has a leader, in seconds.
@@ -72,6 +77,7 @@ class Parts:
         self.configured = Configured(node)
         self.switcher = Switcher(node, roster, self.configured)
         self.event_history = EventHistory(node, roster)
+        self._shard_groups = ShardGroups(node, self._candidates)
         stopping.transfer_target = self.switcher.transfer_target
         self._elections = ElectionController(
             world,
@@ -96,7 +102,7 @@ class Parts:
         return Events(
             listeners,
             self.links,
-            Decisions(self.node, nursery),
+            Decisions(self.node, nursery, self._shard_groups.place),
             self._elections,
             Control(self._reports, self._disks, self.roster, self.switcher),
             orphaned_schemas=self._orphaned_schemas,
@@ -104,6 +110,7 @@ class Parts:
             disk_log=self._disk_log,
             roster=self.roster,
             event_history=self.event_history,
+            shard_groups=self._shard_groups,
         )
 
     async def start(self, nursery: trio.Nursery) -> None:
@@ -111,9 +118,12 @@ class Parts:
         nursery.start_soon(self._elections.run)
         for number in sorted(self.node.members.keys() - {self.node.id}):
             nursery.start_soon(self.links.keep, number)
-        while not all(group.leader for group in self.node.status()):
+        while not all(group.leader for group in self.node.status()[:ROWS_GROUP]):
             await trio.sleep(LEADERS_LOOK_S)
         house = Housekeeper(self.membership, self._orphaned_schemas)
+        await nursery.start(self._follow_shards, house)
+        while not all(group.leader for group in self.node.status()):
+            await trio.sleep(LEADERS_LOOK_S)
         nursery.start_soon(house.announce)
         nursery.start_soon(house.run)
         nursery.start_soon(house.clear)
@@ -125,3 +135,20 @@ class Parts:
         nursery.start_soon(house.keep, reading, self.configured.follow)
         nursery.start_soon(house.keep, "switch over", self.switcher.look)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
+        balancer = LeaderBalancer(
+            self.node, self._candidates, lambda: self.configured.known.is_paused
+        )
+        nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
+
+    async def _follow_shards(self, house: Housekeeper, task_status: trio.TaskStatus[None]) -> None:
+        """Add shard groups as they are allocated. Has started once the existing ones are added."""
+        add = partial(house.see_to, "add shard groups", self._shard_groups.add_missing)
+        await add()
+        task_status.started()
+        while True:
+            await self._shard_groups.wait_for_allocation()
+            await add()
+
+    def _candidates(self) -> list[Candidate]:
+        most = self.configured.known.lag_bytes_max
+        return [as_leader(member, most) for member in self.roster.members()]

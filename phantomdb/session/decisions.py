@@ -6,11 +6,14 @@ of the decision is the answer of the statement.
 """
 
 import logging
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
 
 import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.catalog import changes
+from phantomdb.catalog.distribution.tables import Distribute, ShardRequest
 from phantomdb.core import Node
 from phantomdb.core.events import SessionWants
 from phantomdb.core.session_events import PlanWanted, SchemaWanted
@@ -28,9 +31,12 @@ class Undecided(PhantomError, sqlstate="XX000"):
 class Decisions:
     """Decides for all sessions of a node."""
 
-    def __init__(self, node: Node, nursery: trio.Nursery) -> None:
-        """`nursery` has the schema changes that are being decided."""
+    def __init__(
+        self, node: Node, nursery: trio.Nursery, place: Callable[[ShardRequest], Awaitable[int]]
+    ) -> None:
+        """`nursery` has the schema changes that are being decided; `place` finds shards."""
         self._node = node
+        self._place = place
         self._nursery = nursery
         self._numbers = ObjectNumbers(node)
 
@@ -53,6 +59,8 @@ class Decisions:
     async def _change(self, session: int, event: int, encoded: bytes) -> None:
         try:
             change = changes.decode(encoded)
+            if isinstance(change, Distribute) and isinstance(change.target, ShardRequest):
+                change = replace(change, first_set=await self._place(change.target))
             wanted = change.numbers_wanted
             decision = change.decide(await self._numbers.take(wanted) if wanted else ())
             objects = {

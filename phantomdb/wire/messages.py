@@ -4,6 +4,7 @@ Tags are never reused. A newer node may append fields, which an older one ignore
 has a default, so that the older form still decodes.
 """
 
+import dataclasses
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, ClassVar, TypeVar, cast, dataclass_transform, get_origin
@@ -274,7 +275,8 @@ class NodeReport(Message):
     """A node's phase (`starting`, `serving` or `stopping`) and replication progress.
 
     `position` is the bytes of entries applied. The lag is meaningful only once `has_caught_up`.
-    `read_port` is the port of `--listen-pg-read`, or 0.
+    `read_port` is the port of `--listen-pg-read`, or 0. `linked` are the nodes that it hears from,
+    itself included; older releases send none.
     """
 
     phase: str
@@ -285,10 +287,13 @@ class NodeReport(Message):
     lag_ms: int
     read_port: int
     tags: dict[str, str]
+    linked: list[int] = dataclasses.field(default_factory=list)
 
     def __post_init__(self) -> None:
         """Reject values that could not be displayed."""
         _check_texts([text for pair in dict(self.tags).items() for text in pair])
+        if not all(type(node) is int and 0 <= node <= _KEY_MAX for node in self.linked):
+            raise ValueError("a node id has 32 bits")
         if self.position > _NUMBER_MAX >> 1 or self.lag_ms > _NUMBER_MAX >> 11:
             raise ValueError("a position and a lag in microseconds have 63 bits")
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from phantomdb.cluster.availability.roster import Seen
+from phantomdb.sharding.leaders import Candidate
 
 #: A member with more lag than this has lost contact with its leaders.
 LAG_MS_MAX = 5_000
@@ -32,6 +33,12 @@ def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: 
         chosen,
         {name: against[name] or "it has no less lag than the chosen member" for name in rest},
     )
+
+
+def as_leader(member: Seen, lag_bytes_max: int) -> Candidate:
+    """Return what the spreading of shard leaders needs to know about a member."""
+    is_eligible = member.state == "running" and not member.shuns_leading
+    return Candidate(member.node, is_eligible, not _objection(member, "", lag_bytes_max))
 
 
 def _objection(member: Seen, wanted: str, lag_bytes_max: int) -> str:

@@ -26,6 +26,10 @@ class LagMeter:
         """Record a commit index that the leader reported."""
         self._ahead.append((now, commit))
 
+    def was_current(self, at: float) -> None:
+        """Record a time at which the replica missed nothing."""
+        self._current_at = at
+
     def lag_s(self, applied: int, now: float) -> float | None:
         """Return the time since the replica was last known to be current, or `None` if never."""
         while self._ahead and self._ahead[0][1] <= applied:

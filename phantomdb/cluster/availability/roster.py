@@ -59,6 +59,8 @@ class Roster:
         self._own = own
         self._told: dict[int, tuple[NodeReport, float]] = {}
         self._meters: defaultdict[int, LagMeter] = defaultdict(LagMeter)
+        #: How many groups there were at the last report, and when that was.
+        self._group_count, self._told_at = 0, 0.0
 
     def linked(self, peer: int) -> None:
         """Forget a member's last report on a new link: it may have restarted or upgraded."""
@@ -81,6 +83,11 @@ class Roster:
         for group in groups:
             if group.leader == self._node.id:
                 self._meters[group.id].heard(group.applied, now)
+        if self._own.has_caught_up:
+            # A group that was added since the last report was empty at that time.
+            for group in groups[self._group_count :]:
+                self._meters[group.id].was_current(self._told_at)
+        self._group_count, self._told_at = len(groups), now
         lags = [self._meters[group.id].lag_s(group.applied, now) for group in groups]
         position = sum(group.position for group in groups)
         furthest = max([position, *(report.position for report, _ in self._told.values())])
@@ -92,6 +99,7 @@ class Roster:
             has_caught_up=None not in lags,
             lag_bytes=furthest - position if is_behind else 0,
             lag_ms=round(1_000 * max(lag or 0 for lag in lags)),
+            linked=[it.node for it in self.members() if it.state not in AWAY],
         )
         for peer in self._links.reading(messages.AVAILABILITY):
             self._node.send_control(peer, messages.encode(self._own))

@@ -1,8 +1,9 @@
-"""Moves all leaderships to one member: on request, on schedule, or because of `nofailover`.
+"""Moves the primary to another member: on request, on schedule, or because of `nofailover`.
 
-Any node can coordinate a switchover. It records the reason, then asks each group's leader to
-transfer until the target leads them all, so that the primary serves rows without an extra hop. If
-the coordinator dies, every group still has a leader and nothing needs cleaning up.
+Any node can coordinate a switchover. It records the reason, then asks the leaders of groups 1
+and 2 to transfer until the target leads both, so that the primary serves local tables without an
+extra hop. Shard groups stay where they are. If the coordinator dies, every group still has a leader
+and nothing needs cleaning up.
 """
 
 import contextlib
@@ -13,7 +14,7 @@ from datetime import datetime
 import trio
 
 from phantomdb.base.errors import NoLeader, Refused, UnknownOutcome
-from phantomdb.catalog.keys import DECISIONS, SYSTEM_GROUP
+from phantomdb.catalog.keys import DECISIONS, ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.cluster.availability.candidates import Choice, choose
 from phantomdb.cluster.availability.configuration import Configured
 from phantomdb.cluster.availability.roster import Roster, Seen
@@ -85,7 +86,7 @@ class Switcher:
         return chosen.node if chosen else 0
 
     async def carry_out(self, plan: Switchover, why: str) -> None:
-        """Return once the target leads all groups. If cancelled, it may lead some or all.
+        """Return once the target leads groups 1 and 2. If cancelled, it may lead either.
 
         Raises `NoSwitchover` if another member is elected first, `UnknownOutcome` on a timeout, and
         any error of `Journal.append`.
@@ -102,7 +103,9 @@ class Switcher:
             }
         )
         with trio.move_on_after(PATIENCE_SUPPORTS * node.stats()["support_ms"] / 1_000):
-            while left := [group for group in node.status() if group.leader != target.node]:
+            while left := [
+                it for it in node.status() if it.id <= ROWS_GROUP and it.leader != target.node
+            ]:
                 self._check_unrivalled(plan)
                 for group in left:
                     wish = HandOver(group.id, group.term, target.node)
@@ -137,7 +140,8 @@ class Switcher:
 
     async def look(self) -> None:
         """Run a switchover that is due by schedule or by `nofailover`. Raises `PhantomError`."""
-        known, led, own = self._configured.known, self._node.led(), self._roster.own
+        known, own = self._configured.known, self._roster.own
+        led = [group for group in self._node.led() if group <= ROWS_GROUP]
         if known.is_paused:
             return
         if SYSTEM_GROUP in led and self._is_due(known.scheduled):

@@ -23,14 +23,14 @@ from phantomdb.base.errors import (
 from phantomdb.cluster.availability.switchover import NoSwitchover
 from phantomdb.core import Reactor
 from phantomdb.core.events import HttpRequest
-from phantomdb.serve.admin import config, patroni, records
+from phantomdb.serve.admin import config, patroni, records, shards
 from phantomdb.serve.admin.calls import Call, Response, Routes, Services
 from phantomdb.serve.admin.login import Caller, Guesses, NoLogin, NotAllowed, TooManyGuesses, log_in
 from phantomdb.serve.health import Health
 
 logger = logging.getLogger(__name__)
 
-ROUTES: Routes = patroni.ROUTES | config.ROUTES | records.ROUTES
+ROUTES: Routes = patroni.ROUTES | config.ROUTES | records.ROUTES | shards.ROUTES
 #: The time limit of a request: enough to find a leader and switch over on a slow network.
 PATIENCE_S = 30.0
 #: How often a request is retried after a write conflict.

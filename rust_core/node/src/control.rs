@@ -236,6 +236,13 @@ pub fn encode_tables_left() -> Vec<u8> {
     bytes
 }
 
+/// Writes [`shards_allocated`]: this node has applied a new range of shards.
+pub fn encode_shards_allocated() -> Vec<u8> {
+    let mut bytes = Vec::new();
+    Encoder::new(&mut bytes).array(1).and_then(|out| out.str("shards_allocated")).expect(WRITES);
+    bytes
+}
+
 /// Reads [[relation, [column..] | null]..].
 pub fn decode_spans(bytes: &[u8]) -> Result<Vec<RowSpan>, Error> {
     let mut input = Decoder::new(bytes);

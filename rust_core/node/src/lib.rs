@@ -28,6 +28,7 @@
 /// 2048 word to a leader that a transaction has gone back to a savepoint
 /// 4096 tables with columns of `pg_lsn`; control messages of availability (`NodeReport`, `HandOver`)
 /// 8192 writers hold schema keys in SHARE mode, so that LOCK TABLE can keep them out
+/// 16384 shard groups, and descriptors of distributed and reference tables
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -41,6 +42,7 @@ pub const FEATURES: u64 = 1
     | TERMS
     | REMOVALS
     | SAVEPOINTS
+    | SHARDS
     | LSNS
     | TABLE_LOCKS;
 
@@ -70,6 +72,8 @@ const SAVEPOINTS: u64 = 2048;
 const LSNS: u64 = 4096;
 /// Feature bit: leaders make writers wait for LOCK TABLE in its SHARE and EXCLUSIVE modes.
 const TABLE_LOCKS: u64 = 8192;
+/// Feature bit: shard groups and distributed tables.
+const SHARDS: u64 = 16_384;
 
 mod cache;
 mod catalog;

@@ -221,6 +221,14 @@ impl Reactor {
         self.say(Verb::Look(token));
     }
 
+    fn distributed_tables(&self, token: u64) {
+        self.say(Verb::DistributedTables(token));
+    }
+
+    fn add_group(&self, group: u64) {
+        self.say(Verb::AddGroup(GroupId(group)));
+    }
+
     fn campaign(&self, groups: Vec<u64>) {
         self.say(Verb::Campaign(groups.into_iter().map(GroupId).collect()));
     }

@@ -122,6 +122,10 @@ pub enum Verb {
     Run(u64, String),
     /// Asks which schemas of temporary tables there are, and whose: a token.
     TemporarySchemas(u64),
+    /// Asks for the distributed and reference tables of all databases: a token.
+    DistributedTables(u64),
+    /// Adds this node's replica of the next shard group; any other group is ignored.
+    AddGroup(GroupId),
     /// Begins elections.
     Campaign(Vec<GroupId>),
     /// Hands a leadership over: a token, the group, and to whom; `NONE` is anybody. Its end tells whether

@@ -561,6 +561,7 @@ impl Prepared {
             Body::Schema(change @ SchemaChange::CreateTable(_)) if !change.steps().is_empty() => {
                 format!("SELECT {rows}")
             }
+            Body::Schema(SchemaChange::Distribution(_)) => "SELECT 1".into(),
             Body::Schema(change) => change.tag().into(),
             Body::Copy(_) => format!("COPY {rows}"),
             Body::Declare(_) => "DECLARE CURSOR".into(),

@@ -45,6 +45,7 @@ pub use batch::{BATCH_ROWS, Batch, Column, Nulls, Selection, TextVector, Values}
 pub use datetime::Interval;
 pub use datum::{Datum, ValueRef};
 pub use format::{BytesOutput, DateOrder, DateOutput, IntervalOutput, SessionFormat, TimeZone};
+pub use functions::names::system::size_pretty;
 pub use kernel::{Argument, Draws, EvalContext, Kernel, Reach};
 pub use meter::{Meter, Pace};
 pub use numeric::Numeric;

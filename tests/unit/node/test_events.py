@@ -44,7 +44,7 @@ def listeners(told: Told, clients_gone: trio.Event | None = None) -> ListenerEve
 def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("INFO")
     who = told.who
-    left = events.TablesLeft()
+    left, allocated = events.TablesLeft(), events.ShardsAllocated()
     all_of_them = Events(
         listeners(told),
         who("links", "came", "went"),
@@ -58,6 +58,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         disk_log=who("disk log", "changed"),
         roster=SimpleNamespace(linked=lambda _: None),
         event_history=SimpleNamespace(look=lambda: None),
+        shard_groups=SimpleNamespace(on_allocated=lambda: told.did.append(("shards", allocated))),
     )
     disk = events.DiskChanged("none", 1, 20, 5)
     wants = events.SessionWants(3, PlanWanted(1, b""))
@@ -68,6 +69,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         ("links", events.LinkDown(2, b"n", "why")),
         ("decisions", wants),
         ("orphaned_schemas", left),
+        ("shards", allocated),
         ("greetings", first),
         ("listeners", events.DoorFull(1)),
         ("listeners", events.AcceptFailed(1, "why")),

@@ -178,3 +178,15 @@ async def test_a_node_that_starts_shows_itself_alone() -> None:
     [own] = shown["members"]
     assert (own["name"], own["state"], own["lag"]) == ("n1", "starting", "unknown")
     assert list(shown) == ["members", "groups", "scope", "answered_by", "network", "cluster"]
+
+
+async def test_a_new_group_does_not_make_a_node_lag() -> None:
+    core = StubbornNode()
+    roster = Told(core).roster
+    roster.heard_of_groups(GroupReport([[2, 5, 8, []]]))
+    roster.tell("serving")
+    assert roster.own.lag is not None
+    groups = [*core.status(), a_group(3, leader=0, term=0, commit=0, applied=0)]
+    core.status = lambda: groups
+    roster.tell("serving")
+    assert roster.own.lag is not None

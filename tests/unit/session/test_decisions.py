@@ -13,6 +13,7 @@ from phantomdb.core.events import SessionWants
 from phantomdb.core.session_events import PlanWanted, SchemaWanted
 from phantomdb.planning.plan import FORMAT
 from phantomdb.session.decisions import Decisions
+from phantomdb.sharding.groups import ShardGroups
 
 SESSION = 4
 COLUMNS = [["n", 20, -1, True]]
@@ -28,7 +29,7 @@ class Fixture:
         self.reactor = self.core.reactor()
         nursery.start_soon(self.reactor.run)
         node = self.core.node(self.reactor)
-        self.decisions = Decisions(node, nursery)
+        self.decisions = Decisions(node, nursery, ShardGroups(node, list).place)
 
     def want(self, wanted: Any) -> None:
         """Let a session want something."""

@@ -15,8 +15,8 @@ mod unnamed;
 
 use std::sync::OnceLock;
 
-use phantom_base::sync::{Arc, Mutex, RwLock};
-use phantom_base::{Error, GroupId, Map};
+use phantom_base::sync::{Arc, AtomicBool, Mutex, Ordering, RwLock};
+use phantom_base::{GroupId, Map};
 use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Sight};
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::{DATA, RelationId, row_of};
@@ -24,7 +24,8 @@ use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE, Object};
 use phantom_sql::statistics::{STATISTICS, Statistics};
 use phantom_sql::system::NOBODYS;
 use phantom_types::{
-    Definition, Dictionary, EncodedRows, Label, Part, Relations, Securable, SequenceBounds, Sizes,
+    Datum, Definition, Dictionary, EncodedRows, EvalContext, Label, Part, Relations, Securable,
+    SequenceBounds, Sizes,
 };
 
 use crate::replication::{Applied, Observer};
@@ -48,6 +49,8 @@ pub struct Catalog {
     schema: Arc<Mutex<Map<u32, u32>>>,
     former: Arc<Mutex<FormerTables>>,
     placement: Arc<RwLock<Placement>>,
+    /// Set when a range of shards is applied, until the control plane has been notified.
+    has_new_ranges: Arc<AtomicBool>,
     /// What has the rows, once they are read.
     engine: Arc<OnceLock<Arc<Engine>>>,
 }
@@ -84,14 +87,14 @@ impl Sizes for Catalog {
                 return catalog.name(oid).map(|_| 0);
             };
             let own = part == Part::Own;
-            return Some(if own { self.bytes_of(table.colocation, index.storage_id) } else { 0 });
+            return Some(if own { self.stored_bytes(table, index.storage_id) } else { 0 });
         };
         Some(match part {
             _ if table.colocation == NOBODYS => 0,
-            Part::Own => self.bytes_of(table.colocation, table.storage_id),
+            Part::Own => self.stored_bytes(table, table.storage_id),
             Part::Indexes => {
                 let indexes = table.indexes.iter();
-                indexes.map(|index| self.bytes_of(table.colocation, index.storage_id)).sum()
+                indexes.map(|index| self.stored_bytes(table, index.storage_id)).sum()
             }
         })
     }
@@ -196,6 +199,15 @@ impl Relations for Catalog {
         self.seen().rows(oid, temporary, asker)
     }
 
+    fn shard_id(
+        &self,
+        table: u32,
+        value: &Datum,
+        eval: &EvalContext,
+    ) -> phantom_base::Result<Option<i64>> {
+        self.seen().shard_id(table, value, eval)
+    }
+
     fn fixed(&self) -> Option<Arc<dyn Relations>> {
         Some(self.seen())
     }
@@ -254,15 +266,6 @@ impl Catalog {
     /// Says where rows are from now on.
     pub fn place(&self, placement: Placement) {
         *self.placement.write() = placement;
-    }
-
-    /// The group that holds the rows of a colocation set.
-    ///
-    /// # Errors
-    /// `XX000` for a set of which nobody has said where it is.
-    pub fn group_of(&self, set: u32) -> phantom_base::Result<GroupId> {
-        let group = self.placement.read().group_of(set);
-        group.ok_or_else(|| Error::internal(format!("colocation set {set} is in no group")))
     }
 
     /// All colocation sets, that of the system too.
@@ -386,6 +389,8 @@ impl Observer for CatalogWatcher {
                 let stored = self.catalog.former.lock().set(oid, row);
                 stored.expect("descriptors are checked before they are written");
                 touched.push(oid);
+            } else if relation == placement::SHARD_RANGES {
+                self.catalog.has_new_ranges.store(true, Ordering::Relaxed);
             } else if relation == RelationId::STATISTICS {
                 // What cannot be read is not known: nothing rests on it.
                 let statistics = row.and_then(|row| Statistics::decode(row).ok()?);
@@ -426,10 +431,7 @@ impl CatalogWatcher {
 /// The key columns of a row that is found by a number.
 pub(crate) fn number_key(number: u32) -> Vec<u8> {
     let mut key = Vec::new();
-    phantom_types::codec::key::encode_column(
-        &phantom_types::Datum::Int8(i64::from(number)),
-        &mut key,
-    );
+    phantom_types::codec::key::encode_column(&Datum::Int8(i64::from(number)), &mut key);
     key
 }
 
@@ -437,7 +439,7 @@ pub(crate) fn number_key(number: u32) -> Vec<u8> {
 pub(crate) fn name_key(schema: &str, name: &str) -> Vec<u8> {
     let mut key = Vec::new();
     for word in [schema, name] {
-        phantom_types::codec::key::encode_column(&phantom_types::Datum::text(word), &mut key);
+        phantom_types::codec::key::encode_column(&Datum::text(word), &mut key);
     }
     key
 }

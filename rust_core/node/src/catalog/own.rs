@@ -92,7 +92,7 @@ impl Catalog {
         if !own.is_empty() {
             catalog = Arc::new(catalog.with_statistics(own));
         }
-        let size_bytes = |table: &Table| Some(self.bytes_of(table.colocation, table.storage_id));
+        let size_bytes = |table: &Table| Some(self.stored_bytes(table, table.storage_id));
         catalog.known(tables, size_bytes)
     }
 

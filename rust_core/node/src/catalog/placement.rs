@@ -1,64 +1,107 @@
-//! Where rows are: of a table the colocation set, of a set the groups, of a group the replicas.
+//! Where rows are: set `n` is Raft group `n + 1`, and every member of the formation has a replica of each group.
 //!
-//! Whoever wants to know asks here; the control plane reads the descriptors. So far a set has one
-//! group, and every member of the formation has a replica of each.
+//! Sets 0 and 1 exist from the start. The control plane allocates further ones for shards, records them in
+//! `SHARD_RANGES`, and adds their groups on each node in ascending order (`phantomdb/sharding`).
 
 use minicbor::Encoder;
-use phantom_base::{GroupId, Map, NodeId};
+use phantom_base::sync::Ordering;
+use phantom_base::{Error, GroupId, NodeId, Result};
+use phantom_mvcc::key::RelationId;
+use phantom_sql::catalog::{Distribution, FIRST_DATABASE, FIRST_SHARD_SET, Table};
+
+use super::Catalog;
 
 /// The set of what no table's descriptor names: nodes and the catalog itself.
 pub const SYSTEM_SET: u32 = 0;
+/// The ranges of sets that are allocated for shards, by their first set.
+pub(super) const SHARD_RANGES: RelationId = RelationId { set: SYSTEM_SET, number: 21 };
+/// The most shard groups of a cluster.
+const SHARDS_MAX: u32 = 1_024;
 
-/// Sets, their groups and the replicas of those.
+const WRITES: &str = "a Vec takes every write";
+
+/// The sets whose groups this node has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Placement {
-    sets: Map<u32, Vec<GroupId>>,
-    replicas: Map<GroupId, Vec<NodeId>>,
+    /// They are numbered from 0 without gaps.
+    set_count: u32,
+    members: Vec<NodeId>,
 }
 
 impl Placement {
-    /// Of a formation: its first group is the catalog's, and each further one is that of a set.
+    /// Of a node that has these groups.
     pub fn of(groups: impl Iterator<Item = GroupId>, members: &[NodeId]) -> Self {
-        let mut placement = Self::default();
-        for (set, group) in (SYSTEM_SET..).zip(groups) {
-            placement.sets.insert(set, vec![group]);
-            placement.replicas.insert(group, members.to_vec());
-        }
-        placement
-    }
-
-    /// The group that holds all rows of a set; `None` for a set that is not known.
-    pub fn group_of(&self, set: u32) -> Option<GroupId> {
-        self.sets.get(&set)?.first().copied()
+        Self { set_count: groups.count() as u32, members: members.to_vec() }
     }
 
     /// The sets of tables.
     pub fn sets(&self) -> impl Iterator<Item = u32> {
-        self.sets.keys().copied().filter(|set| *set != SYSTEM_SET)
+        SYSTEM_SET + 1..self.set_count
     }
 
-    /// The nodes that have a replica of a group.
-    pub fn replicas(&self, group: GroupId) -> &[NodeId] {
-        self.replicas.get(&group).map_or(&[], Vec::as_slice)
-    }
-
-    /// Writes [[set, [[group, [node..]]..]]..].
+    /// Writes [[set, [[group, [node..]]]]..].
     pub fn encode(&self) -> Vec<u8> {
-        const WRITES: &str = "a Vec takes every write";
+        let nodes: Vec<u32> = self.members.iter().map(|node| node.0).collect();
+        let sets = (0..self.set_count).map(|set| (set, [(set + 1, &nodes)]));
+        let mut bytes = Vec::new();
+        Encoder::new(&mut bytes).encode(sets.collect::<Vec<_>>()).expect(WRITES);
+        bytes
+    }
+}
+
+impl Catalog {
+    /// The group that holds the rows of a set. This node may not have added it yet.
+    ///
+    /// # Errors
+    /// `XX000` for a set that no cluster has.
+    #[expect(clippy::unused_self, reason = "callers do not rest on how groups are numbered")]
+    pub fn group_of(&self, set: u32) -> Result<GroupId> {
+        let group = (set < FIRST_SHARD_SET + SHARDS_MAX).then(|| GroupId(u64::from(set) + 1));
+        group.ok_or_else(|| Error::internal(format!("set {set} is in no group")))
+    }
+
+    /// The group that this node adds next.
+    ///
+    /// # Errors
+    /// `XX000` if it has as many as a cluster can have.
+    pub fn next_group(&self) -> Result<GroupId> {
+        self.group_of(self.placement.read().set_count)
+    }
+
+    /// Notes that this node has added `next_group`.
+    pub fn note_added_group(&self) {
+        self.placement.write().set_count += 1;
+    }
+
+    /// Whether a row of `SHARD_RANGES` was applied since the last call.
+    pub fn take_new_ranges(&self) -> bool {
+        self.has_new_ranges.swap(false, Ordering::Relaxed)
+    }
+
+    /// About how many bytes a table or one of its indexes takes here, in all shards.
+    pub(super) fn stored_bytes(&self, table: &Table, storage_id: u32) -> u64 {
+        table.sets().map(|set| self.bytes_of(set, storage_id)).sum()
+    }
+
+    /// About how many bytes a table and its indexes take here in one set.
+    pub fn shard_bytes(&self, table: &Table, set: u32) -> u64 {
+        let indexes = table.indexes.iter().map(|index| index.storage_id);
+        indexes.chain([table.storage_id]).map(|number| self.bytes_of(set, number)).sum()
+    }
+
+    /// Writes [[database, descriptor]..] of all distributed and reference tables.
+    pub fn encode_distributed(&self) -> Vec<u8> {
+        let mut found = Vec::new();
+        for database in self.snapshot().databases() {
+            let seen = self.of_database(Some(database.oid).filter(|oid| *oid != FIRST_DATABASE));
+            let tables = seen.tables().filter(|table| table.distribution != Distribution::Local);
+            found.extend(tables.map(|table| (database.name.clone(), table.encode())));
+        }
         let mut bytes = Vec::new();
         let mut out = Encoder::new(&mut bytes);
-        out.array(self.sets.len() as u64).expect(WRITES);
-        for (set, groups) in &self.sets {
-            out.array(2).and_then(|out| out.u32(*set)).expect(WRITES);
-            out.array(groups.len() as u64).expect(WRITES);
-            for group in groups {
-                let nodes = self.replicas(*group);
-                out.array(2).and_then(|out| out.u64(group.0)).expect(WRITES);
-                out.array(nodes.len() as u64).expect(WRITES);
-                for node in nodes {
-                    out.u32(node.0).expect(WRITES);
-                }
-            }
+        out.array(found.len() as u64).expect(WRITES);
+        for (database, descriptor) in &found {
+            out.array(2).and_then(|out| out.str(database)?.bytes(descriptor)).expect(WRITES);
         }
         bytes
     }
@@ -69,17 +112,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_group_is_the_catalogs_and_the_next_one_the_first_sets() {
+    fn sets_follow_the_groups_that_are_added() {
+        let catalog = Catalog::default();
         let groups = [GroupId::SYSTEM, GroupId::ROWS];
-        let members = [1, 2, 3].map(NodeId);
-        let placement = Placement::of(groups.into_iter(), &members);
-        assert_eq!(placement.group_of(SYSTEM_SET), Some(GroupId::SYSTEM));
-        assert_eq!(placement.group_of(1), Some(GroupId::ROWS));
-        assert_eq!(placement.group_of(2), None);
-        assert_eq!(placement.sets().collect::<Vec<_>>(), [1]);
-        assert_eq!(placement.replicas(GroupId::ROWS), members);
-        assert_eq!(placement.replicas(GroupId(3)), []);
+        catalog.place(Placement::of(groups.into_iter(), &[1, 2, 3].map(NodeId)));
         let bytes = b"\x82\x82\x00\x81\x82\x01\x83\x01\x02\x03\x82\x01\x81\x82\x02\x83\x01\x02\x03";
-        assert_eq!(placement.encode(), bytes);
+        assert_eq!(catalog.encode_placement(), bytes);
+        assert_eq!(catalog.group_of(SYSTEM_SET), Ok(GroupId::SYSTEM));
+        assert_eq!(catalog.group_of(40), Ok(GroupId(41)));
+        assert_eq!((catalog.sets(), catalog.next_group()), (vec![0, 1], Ok(GroupId(3))));
+        catalog.note_added_group();
+        assert_eq!((catalog.sets(), catalog.next_group()), (vec![0, 1, 2], Ok(GroupId(4))));
+        (1..SHARDS_MAX).for_each(|_| catalog.note_added_group());
+        assert!(catalog.next_group().is_err());
     }
 }

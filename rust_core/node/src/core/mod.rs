@@ -216,6 +216,9 @@ impl NodeCore {
         if self.sessions.take_has_left() {
             effects.events.push(control::encode_tables_left());
         }
+        if self.catalog.take_new_ranges() {
+            effects.events.push(control::encode_shards_allocated());
+        }
         effects.events.extend(self.sessions.take_slow());
         effects.moved = moved || own.has_moved;
         effects.sleep_ns = if own.has_moved { 0 } else { sleep_ns };

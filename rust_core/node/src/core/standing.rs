@@ -20,8 +20,8 @@ impl NodeCore {
             is_primary: leased.is_some(),
             term: replication.term(GroupId::SYSTEM),
             hlc: leased.unwrap_or_else(|| replication.hlc()),
-            has_leaders: replication
-                .groups()
+            has_leaders: [GroupId::SYSTEM, GroupId::ROWS]
+                .into_iter()
                 .all(|group| replication.leader(group) != NodeId::NONE),
             position,
             newest,

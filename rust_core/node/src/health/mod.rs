@@ -15,6 +15,7 @@ mod tally;
 use minicbor::Decoder;
 use phantom_base::{Error, Nanos, Term, Timestamp, sqlstate};
 use phantom_sql::system::ShownReplica;
+use phantom_sql::system::shards::ShownNode;
 
 pub use checks::{Checked, Health};
 pub use tally::Tally;
@@ -36,7 +37,8 @@ pub struct Standing {
     pub term: Term,
     /// The moment. Of two primaries, that of the later term has the later ones.
     pub hlc: Timestamp,
-    /// Whether each group has a leader.
+    /// Whether groups 1 and 2 have leaders. Shard groups do not count: they are added, and change leaders, in
+    /// normal operation, and they have the same members.
     pub has_leaders: bool,
     /// Bytes of all entries that are applied.
     pub position: u64,
@@ -77,6 +79,8 @@ pub struct Profile {
     pub others: Vec<ShownReplica>,
     /// What all sessions begin with.
     pub settings: Vec<(String, String)>,
+    /// All members, this node among them.
+    pub members: Vec<ShownNode>,
 }
 
 impl Profile {
@@ -94,6 +98,14 @@ impl Profile {
             position,
             lag_us,
         };
+        let member = |(node, name, host, port, is_active, linked)| ShownNode {
+            node,
+            name,
+            host,
+            port,
+            is_active,
+            linked,
+        };
         let mut read = || -> Result<Self, minicbor::decode::Error> {
             input.array()?;
             Ok(Self {
@@ -108,6 +120,7 @@ impl Profile {
                 lag: input.decode()?,
                 others: input.decode::<Vec<_>>()?.into_iter().map(other).collect(),
                 settings: input.decode()?,
+                members: input.decode::<Vec<_>>()?.into_iter().map(member).collect(),
             })
         };
         read().map_err(|error| {

@@ -53,6 +53,8 @@ pub mod group_slot {
 /// 1 was of a release that knew no promises: it would vote over them, and must not open what this
 /// one has written.
 const VERSION: u16 = 2;
+/// The version of a directory with shard groups, whose rows older releases would not find.
+const VERSION_SHARDED: u16 = 3;
 /// The oldest that is read; whoever opens it writes it again as the newest.
 const VERSION_MIN: u16 = 1;
 /// The groups of a new cluster.
@@ -107,8 +109,12 @@ impl Formation {
     }
 
     fn encode(&self) -> Vec<u8> {
+        self.encode_as(VERSION)
+    }
+
+    fn encode_as(&self, version: u16) -> Vec<u8> {
         let mut bytes = Vec::new();
-        bytes.extend_from_slice(&VERSION.to_le_bytes());
+        bytes.extend_from_slice(&version.to_le_bytes());
         bytes.extend_from_slice(&self.cluster.to_le_bytes());
         bytes.extend_from_slice(&self.node.0.to_le_bytes());
         bytes.extend_from_slice(&(self.members.len() as u32).to_le_bytes());
@@ -127,7 +133,7 @@ impl Formation {
         let cut = |error: Truncated| damaged(&error.to_string());
         let mut r = Reader::new(bytes);
         let version = r.u16().map_err(cut)?;
-        if !(VERSION_MIN..=VERSION).contains(&version) {
+        if !(VERSION_MIN..=VERSION_SHARDED).contains(&version) {
             return Err(damaged(&format!("version {version}")));
         }
         let cluster = r.u64().map_err(cut)?;
@@ -150,7 +156,7 @@ impl Formation {
     }
 
     /// The replicas of each first group, in the order of their numbers.
-    fn replicas(&self) -> Vec<Member> {
+    pub(super) fn replicas(&self) -> Vec<Member> {
         let number = |(i, member): (usize, &FormedMember)| Member {
             node: member.node,
             replica: ReplicaId(i as u32 + 1),
@@ -217,10 +223,24 @@ pub fn read_formation(log: &Log) -> Result<Formation> {
 /// with whatever is pushed next.
 pub fn renew_formation(log: &Log, formation: &Formation) -> Result<()> {
     let newest = formation.encode();
-    if log.node_state(node_slot::FORMATION).is_some_and(|bytes| *bytes != *newest) {
+    let is_older = |bytes: &[u8]| *bytes != *newest && !is_sharded(bytes);
+    if log.node_state(node_slot::FORMATION).is_some_and(|bytes| is_older(&bytes)) {
         log.push(&[Record::Node { slot: node_slot::FORMATION, bytes: &newest }])?;
     }
     Ok(())
+}
+
+/// Raises the formation to the version of a directory with shard groups; durable with whatever is pushed next.
+pub fn mark_sharded(log: &Log, formation: &Formation) -> Result<()> {
+    if !log.node_state(node_slot::FORMATION).is_some_and(|bytes| is_sharded(&bytes)) {
+        let bytes = formation.encode_as(VERSION_SHARDED);
+        log.push(&[Record::Node { slot: node_slot::FORMATION, bytes: &bytes }])?;
+    }
+    Ok(())
+}
+
+fn is_sharded(formation: &[u8]) -> bool {
+    formation.starts_with(&VERSION_SHARDED.to_le_bytes())
 }
 
 pub fn encode_configuration(members: &[Member]) -> Vec<u8> {
@@ -322,7 +342,7 @@ mod tests {
 
     #[test]
     fn the_version_before_is_read_and_a_newer_one_is_not() {
-        for (version, is_read) in [(0, false), (1, true), (VERSION, true), (VERSION + 1, false)] {
+        for (version, is_read) in [(0, false), (1, true), (2, true), (3, true), (4_u16, false)] {
             let mut bytes = formation().encode();
             bytes[..2].copy_from_slice(&version.to_le_bytes());
             assert_eq!(Formation::decode(&bytes).is_ok(), is_read, "version {version}");

@@ -11,7 +11,7 @@ use phantom_lsm::Engine;
 use phantom_raft::{HardState, Machine, Member, Restored};
 
 use super::error::{Error, Refused, Result};
-use super::formation::{encode_configuration, group_slot, read_groups};
+use super::formation::{encode_configuration, group_slot, mark_sharded, read_groups};
 use super::log_view::LogView;
 use super::workers::apply::{self, Mark};
 use super::{Replication, Status};
@@ -62,6 +62,16 @@ impl Replication {
         self.applier.add(gid, mark);
         self.marks.insert(gid, mark);
         Ok(Ok(()))
+    }
+
+    /// Adds a shard group, whose voters are the members of the formation. The log first gets the formation version
+    /// that older releases refuse, so no crash leaves the group without it.
+    ///
+    /// # Errors
+    /// As `add_group`.
+    pub fn add_shard_group(&mut self, gid: GroupId) -> Result<std::result::Result<(), Refused>> {
+        mark_sharded(&self.log, &self.formation)?;
+        self.add_group(gid, self.formation.replicas())
     }
 
     /// Lets this node's replica of a group go, with its entries. Proposals and barriers that wait in it

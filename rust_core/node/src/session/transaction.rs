@@ -356,10 +356,16 @@ impl Sessions {
         if !change.is_of_cluster() {
             return (self.catalog_of(id), database);
         }
+        (self.catalog_of_cluster(id), FIRST_DATABASE)
+    }
+
+    /// The catalog of all databases, as a session's transaction sees it.
+    pub(super) fn catalog_of_cluster(&self, id: SessionId) -> Arc<CatalogSnapshot> {
+        let session = self.live.get(&id).expect("the caller looked it up");
         let own = session.transaction.as_ref().map(|transaction| &*transaction.overlay);
         let seen = own.map(|own| self.catalog.all_seen_by(own));
         let seen = seen.transpose().expect("what was decoded before it was written");
-        (seen.unwrap_or_else(|| self.snapshot()), FIRST_DATABASE)
+        seen.unwrap_or_else(|| self.snapshot())
     }
 
     /// Takes a session's transaction, which is over for it: it sees the applied catalog again.

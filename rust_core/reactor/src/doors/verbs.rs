@@ -99,7 +99,12 @@ impl Doors {
                 let schemas = control::encode_bytes(&core.temporary_schemas());
                 self.events.push_back(Event::Ended(token, schemas));
             }
+            Verb::DistributedTables(token) => {
+                let tables = control::encode_bytes(&core.distributed_tables());
+                self.events.push_back(Event::Ended(token, tables));
+            }
             // What these refuse is in the status: who leads, and since when.
+            Verb::AddGroup(group) => _ = core.add_group(group),
             Verb::Campaign(groups) => drop(core.replication().campaign(&groups, true)),
             Verb::Role(token, name, from) => {
                 self.events.push_back(Event::Ended(token, core.role(&name, &from)));

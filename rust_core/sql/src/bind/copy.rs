@@ -79,7 +79,10 @@ impl Binder<'_> {
                     CopyWith::Query(format!("SELECT {columns} FROM {}.{}", from.0, from.1))
                 }
             }
-            (None, Some(query @ Node::SelectStmt(_))) => {
+            (None, Some(query @ Node::SelectStmt(select))) => {
+                if let Some((function, ..)) = super::citus::distribution_call(select) {
+                    return Err(Error::unsupported(format!("COPY of {}", function.tag())));
+                }
                 let text = query.deparse(DeparseOptions::default());
                 let text = text.map_err(|error| Error::internal(format!("a query: {error}")))?;
                 CopyWith::Query(text)

@@ -56,7 +56,10 @@ impl Binder<'_> {
                 }
             }
             Some(Node::RangeSubselect(range)) => self.range_subquery(range)?,
-            Some(Node::RangeFunction(range)) => self.range_function(range)?,
+            Some(Node::RangeFunction(range)) => match self.range_citus(range)? {
+                Some(relation) => relation,
+                None => self.range_function(range)?,
+            },
             Some(Node::JoinExpr(join)) => return self.join(join),
             absent => return Err(Error::unsupported(words::of(absent))),
         };

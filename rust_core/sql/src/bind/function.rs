@@ -26,6 +26,7 @@ impl Binder<'_> {
                 return Err(self.no_function_in(schema, name, call)?);
             }
         };
+        self.at(call.location, super::citus::refuse_misplaced(&name))?;
         if call.func_variadic {
             return Err(self.unsupported(call.location, "a VARIADIC argument"));
         }

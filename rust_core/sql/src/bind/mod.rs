@@ -14,6 +14,7 @@ mod array;
 mod builtin;
 mod change;
 mod check;
+mod citus;
 mod coerce;
 mod collation;
 mod column;
@@ -387,7 +388,8 @@ impl<'a> Binder<'a> {
     fn statement(&mut self, node: &Node) -> Result<BoundStatement> {
         let body = match node {
             Node::SelectStmt(select) if select.into_clause.is_none() => {
-                return self.select_statement(select);
+                let call = self.distribution_statement(select)?;
+                return call.map_or_else(|| self.select_statement(select), Ok);
             }
             Node::InsertStmt(insert) => return self.insert_statement(insert),
             Node::UpdateStmt(update) => return self.update_statement(update),
@@ -433,7 +435,11 @@ impl<'a> Binder<'a> {
             Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectType => {
                 self.drop_types(drop)
             }
+            Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectExtension => {
+                citus::drop_extension(drop)
+            }
             Node::DropStmt(drop) => self.drop_table(drop),
+            Node::CreateExtensionStmt(create) => citus::create_extension(create),
             Node::DiscardStmt(discard)
                 if discard.target() == DiscardMode::DiscardTemp
                     && self.context.settings.uses_temporary() =>

@@ -4,8 +4,8 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_types::{
-    Definition, Dictionary, EncodedRows, FIRST_USER_OID, Label, Relations, Right, SCHEMAS,
-    Securable, SequenceBounds, TypeId, is_temporary, quoted, with_type_names,
+    Datum, Definition, Dictionary, EncodedRows, EvalContext, FIRST_USER_OID, Label, Relations,
+    Right, SCHEMAS, Securable, SequenceBounds, TypeId, is_temporary, quoted, with_type_names,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -188,6 +188,11 @@ impl Relations for CatalogSnapshot {
             Some(seen) => system::rows(&seen, oid),
             None => system::rows(self, oid),
         }
+    }
+
+    fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>> {
+        let table = self.table_by_oid(table);
+        table.map_or(Ok(None), |table| system::shards::shard_id(table, value, eval))
     }
 
     fn fixed(&self) -> Option<Arc<dyn Relations>> {

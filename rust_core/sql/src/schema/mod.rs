@@ -4,6 +4,7 @@
 //! them.
 
 mod database;
+mod distribution;
 mod enumeration;
 mod grant;
 mod namespace;
@@ -24,9 +25,10 @@ use crate::catalog::{
 use crate::foreign_keys::NewForeignKey;
 
 pub use database::{DatabaseAction, DatabaseChange};
+pub use distribution::{CallContext, DistributionChange, DistributionFunction};
 pub use enumeration::{EnumerationAction, EnumerationChange};
 pub use grant::{GrantChange, Granted};
-pub use namespace::NamespaceChange;
+pub use namespace::{CITUS_SCHEMA, NamespaceChange};
 pub use role::{Password, RoleAction, RoleChange, RoleOptions};
 pub(crate) use write::Written;
 
@@ -72,6 +74,8 @@ pub enum SchemaChange {
     Enumeration(Box<EnumerationChange>),
     /// CREATE, ALTER or DROP DATABASE.
     Database(Box<DatabaseChange>),
+    /// `create_distributed_table` or one of its siblings.
+    Distribution(Box<DistributionChange>),
 }
 
 /// CREATE VIEW.
@@ -487,6 +491,7 @@ impl SchemaChange {
             Self::Grant(_) => "GRANT",
             Self::Enumeration(change) => change.tag(),
             Self::Database(change) => change.tag(),
+            Self::Distribution(change) => change.function.tag(),
         }
     }
 
@@ -504,6 +509,7 @@ impl SchemaChange {
     pub fn steps(&self) -> &[Step] {
         match self {
             Self::AlterTable(alter) => &alter.steps,
+            Self::Distribution(change) => change.steps(),
             Self::CreateTable(create) => create.of_query.as_deref().unwrap_or_default(),
             _ => &[],
         }
@@ -577,6 +583,7 @@ impl SchemaChange {
             Self::Grant(change) if change.to == Granted::Databases => Vec::new(),
             Self::Grant(change) => change.names.clone(),
             Self::Enumeration(change) => change.names(),
+            Self::Distribution(change) => change.names(),
         }
     }
 

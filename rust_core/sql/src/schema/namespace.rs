@@ -2,7 +2,11 @@
 
 use super::write::Out;
 use super::{TableName, Written};
-use crate::catalog::{CatalogSnapshot, Table};
+use crate::catalog::{CatalogSnapshot, Distribution, Table};
+
+/// The schema whose existence records that a database has the extension `citus`. Its functions and views are
+/// built in, and work without it.
+pub const CITUS_SCHEMA: &str = "pg_citus";
 
 /// A change of schemas in the sense of SQL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +35,16 @@ pub enum NamespaceChange {
     },
     /// DISCARD TEMP: the schema of the session, which stays and is empty then.
     Clear(String),
+    /// CREATE EXTENSION citus.
+    CreateCitus {
+        /// IF NOT EXISTS.
+        if_not_exists: bool,
+    },
+    /// DROP EXTENSION citus.
+    DropCitus {
+        /// IF EXISTS.
+        if_exists: bool,
+    },
 }
 
 impl NamespaceChange {
@@ -41,6 +55,8 @@ impl NamespaceChange {
             Self::Comment(..) => "COMMENT",
             Self::Drop { .. } => "DROP SCHEMA",
             Self::Clear(_) => "DISCARD TEMP",
+            Self::CreateCitus { .. } => "CREATE EXTENSION",
+            Self::DropCitus { .. } => "DROP EXTENSION",
         }
     }
 
@@ -52,6 +68,9 @@ impl NamespaceChange {
             | Self::Clear(name) => std::slice::from_ref(name),
             Self::Rename(names) => names,
             Self::Drop { names, .. } => names,
+            Self::CreateCitus { .. } | Self::DropCitus { .. } => {
+                return vec![(String::new(), CITUS_SCHEMA.to_owned())];
+            }
         };
         names.iter().map(|name| (String::new(), name.clone())).collect()
     }
@@ -62,7 +81,7 @@ impl NamespaceChange {
             Self::Rename(names) => names.get(..1).unwrap_or_default(),
             Self::Drop { names, .. } => names,
             // In a temporary one nobody else makes anything.
-            Self::Create { .. } | Self::Comment(..) | Self::SetOwner(..) | Self::Clear(_) => &[],
+            _ => &[],
         }
     }
 
@@ -107,6 +126,17 @@ impl NamespaceChange {
                 out.bool(*if_exists)?.bool(*cascades)?;
             }
             Self::Clear(name) => drop(out.array(2)?.str("clear_schema")?.str(name)?),
+            Self::CreateCitus { if_not_exists } => {
+                out.array(3)?.str("create_citus")?.str(CITUS_SCHEMA)?.bool(*if_not_exists)?;
+            }
+            Self::DropCitus { if_exists } => {
+                // Tables that would be left without their extension, or without their schema.
+                let rests = |table: &&std::sync::Arc<Table>| {
+                    table.distribution != Distribution::Local || table.schema == CITUS_SCHEMA
+                };
+                let dependent = catalog.tables().find(rests).map(|table| &table.name);
+                out.array(3)?.str("drop_citus")?.bool(*if_exists)?.encode(dependent)?;
+            }
         }
         Ok(())
     }

@@ -52,7 +52,17 @@ impl SchemaChange {
             Self::Drop(Drop { kind, names, .. }) => {
                 names.iter().try_for_each(|name| asked.may_drop(name, *kind))
             }
-            Self::Namespace(NamespaceChange::Create { .. }) => asked.may_make_schemas(),
+            Self::Distribution(change) => {
+                change.names().iter().try_for_each(|name| asked.owns(Some(name), Kind::Table))
+            }
+            Self::Namespace(NamespaceChange::CreateCitus { .. })
+                if catalog.has_schema(super::CITUS_SCHEMA) =>
+            {
+                Ok(())
+            }
+            Self::Namespace(
+                NamespaceChange::Create { .. } | NamespaceChange::CreateCitus { .. },
+            ) => asked.may_make_schemas(),
             Self::Namespace(NamespaceChange::SetOwner(name, owner)) => {
                 asked.owns_schema(name)?;
                 asked.may_become(owner)?;

@@ -23,6 +23,7 @@ impl SchemaChange {
         match self {
             Self::Namespace(change) => change.write(catalog, out),
             Self::CreateView(create) => create.write(out),
+            Self::Distribution(change) => change.write(out),
             Self::Role(change) => change.write(catalog, out),
             Self::Grant(change) => change.write(catalog, out),
             Self::Enumeration(change) => change.write(catalog, out),

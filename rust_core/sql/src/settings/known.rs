@@ -66,6 +66,17 @@ const fn hidden(setting: Setting) -> Setting {
 /// Under which key transactions commit once.
 pub(super) const IDEMPOTENCY_KEY: &str = "phantom.idempotency_key";
 
+/// How many shards a table gets if `create_distributed_table` does not say.
+const SHARD_COUNT: &str = "citus.shard_count";
+
+impl super::Settings {
+    /// The value of `citus.shard_count`.
+    pub fn shard_count(&self) -> u32 {
+        let count = self.show(SHARD_COUNT).ok().and_then(|count| count.parse().ok());
+        count.expect("it was checked when it was set")
+    }
+}
+
 pub(super) const INT_MAX: i64 = i32::MAX as i64;
 
 const ISOLATIONS: &[&str] =
@@ -142,6 +153,9 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("parallel_setup_cost", Kind::Real(0.0, f64::MAX), "1000"),
     setting("parallel_tuple_cost", Kind::Real(0.0, f64::MAX), "0.1"),
     // Ours: PostgreSQL lists no such names before an extension has them.
+    hidden(setting(SHARD_COUNT, Kind::Integer(1, crate::catalog::SHARD_COUNT_MAX as i64, Unit::None), "32")),
+    // Accepted for scripts written for Citus. Every node has a replica of every shard.
+    hidden(setting("citus.shard_replication_factor", Kind::Integer(1, 100, Unit::None), "1")),
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),

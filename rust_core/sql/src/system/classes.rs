@@ -22,7 +22,9 @@ pub(super) fn each_table(
     catalog: &CatalogSnapshot,
     mut with: impl FnMut(&Table, Kind) -> Result<()>,
 ) -> Result<()> {
-    for relation in relations::all() {
+    let has_citus = catalog.has_schema(crate::schema::CITUS_SCHEMA);
+    let is_listed = |oid| has_citus || !super::shards::RELATIONS.contains(&oid);
+    for relation in relations::all().filter(|relation| is_listed(relation.table.oid)) {
         with(&relation.table, if relation.is_view { Kind::View } else { Kind::Table })?;
     }
     catalog.tables().try_for_each(|table| {

@@ -6,7 +6,7 @@
 //! storage    how a query reads them   functions    functions and operators
 //! numbers    OIDs of keys             cluster      schemas, the database, roles
 //! sequences  sequences and defaults    information  information_schema
-//! live       what happens now: sessions, locks, replicas
+//! live       what happens now: sessions, locks, replicas, shards
 //! ```
 //!
 //! - They have descriptors and no rows that are stored: a query that reads one has its rows made from the
@@ -35,6 +35,7 @@ use phantom_types::{Definition, Dictionary, EncodedRows};
 
 pub use live::databases::{DATABASES, Usage, databases};
 pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
+pub use live::shards;
 pub use live::{ACTIVITY, Activity, LOCKS, LockedBy, ShownLock, activity, is_live, locks};
 pub(crate) use numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
 pub use relations::{NOBODYS, named, relation};
@@ -58,6 +59,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_attribute", classes::pg_attribute),
     ("pg_auth_members", cluster::pg_auth_members),
     ("pg_authid", cluster::pg_authid),
+    ("pg_available_extensions", shards::pg_available_extensions),
     ("pg_cast", types::pg_cast),
     ("pg_class", classes::pg_class),
     ("pg_collation", types::pg_collation),
@@ -66,7 +68,10 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_db_role_setting", cluster::pg_db_role_setting),
     ("pg_depend", sequences::pg_depend),
     ("pg_description", cluster::pg_description),
+    ("pg_dist_partition", shards::pg_dist_partition),
+    ("pg_dist_shard", shards::pg_dist_shard),
     ("pg_enum", types::pg_enum),
+    ("pg_extension", shards::pg_extension),
     ("pg_group", cluster::pg_group),
     ("pg_index", classes::pg_index),
     ("pg_indexes", classes::pg_indexes),

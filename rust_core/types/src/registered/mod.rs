@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result};
 
-use crate::{SequenceBounds, TypeId, catalog};
+use crate::{Datum, EvalContext, SequenceBounds, TypeId, catalog};
 pub use labels::{ENUM_IN, Label, with_type_names};
 pub(crate) use read::{is_missing, read};
 pub use right::Right;
@@ -168,6 +168,12 @@ pub trait Relations: Send + Sync {
     /// # Errors
     /// `54000` for a row that is too long.
     fn rows(&self, oid: u32, temporary: Option<&str>, asker: Option<u32>) -> Result<EncodedRows>;
+
+    /// The id of the shard of a table that holds a distribution value; `None` if there is no such shard.
+    ///
+    /// # Errors
+    /// For a value that the distribution column cannot have.
+    fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>>;
 
     /// The catalog as it is now, if this one changes.
     fn fixed(&self) -> Option<Arc<dyn Relations>>;
@@ -455,6 +461,16 @@ impl Dictionary {
         let relations = self.relations.as_ref();
         let relations = relations.ok_or_else(|| Error::internal("no catalog is at hand"))?;
         relations.rows(oid, self.temporary(), self.role)
+    }
+
+    /// See `Relations::shard_id`.
+    pub(crate) fn shard_id(
+        &self,
+        table: u32,
+        value: &Datum,
+        eval: &EvalContext,
+    ) -> Result<Option<i64>> {
+        self.relations.as_ref().map_or(Ok(None), |relations| relations.shard_id(table, value, eval))
     }
 
     /// The relations as they are now, whatever becomes of them.

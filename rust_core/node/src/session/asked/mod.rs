@@ -5,6 +5,7 @@
 //! rows    what these write
 //! ```
 
+mod distribution;
 pub mod routes;
 mod rows;
 pub mod schema;

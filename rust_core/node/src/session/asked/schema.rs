@@ -16,7 +16,8 @@ use minicbor::Encoder;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_sql::catalog::{
-    CatalogSnapshot, Database, Enumeration, ForeignKey, Index, Namespace, Object, Role, Table,
+    CatalogSnapshot, Database, Distribution, Enumeration, ForeignKey, Index, Namespace, Object,
+    Role, Table,
 };
 use phantom_sql::foreign_keys::ResolvedKey;
 use phantom_sql::schema::SchemaChange;
@@ -34,7 +35,7 @@ use super::rows::{emptied, puts, schema_put};
 use crate::catalog::OwnObjects;
 use crate::leader::work::{Call, Query, RowPut, Work};
 use crate::replication::refuse_unnamed;
-use crate::{CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS};
+use crate::{CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SHARDS};
 
 /// A schema change that runs, or the commit of some.
 #[derive(Default)]
@@ -83,6 +84,11 @@ impl Sessions {
         let Some(statement) = running.and_then(|running| running.statement.clone()) else { return };
         let Body::Schema(change) = &statement.body else { return };
         let (catalog, database) = self.catalog_for(id, change);
+        let resolved = match self.resolve_call(below, id, change, &catalog) {
+            Ok(resolved) => resolved,
+            Err(error) => return self.fail_running(below, id, error),
+        };
+        let change = resolved.as_ref().unwrap_or(change);
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let Some(running) = session.running.as_mut() else { return };
         if !change.is_current(&catalog) {
@@ -274,7 +280,8 @@ fn needs(objects: &OwnObjects) -> u64 {
             let of_indexes = if table.has_formulas() { FORMULAS } else { 0 };
             let is_lsn = |ty| [TypeId::PG_LSN, TypeId::PG_LSN_ARRAY].contains(&ty);
             let of_types = if table.columns.iter().any(|it| is_lsn(it.ty)) { LSNS } else { 0 };
-            of_types | of_indexes | if is_plain { 0 } else { CONSTRAINTS }
+            let of_shards = if table.distribution == Distribution::Local { 0 } else { SHARDS };
+            of_shards | of_types | of_indexes | if is_plain { 0 } else { CONSTRAINTS }
         }
         // Tables have columns of them only where there are some.
         Object::Enumeration(_) => ENUMERATIONS,
@@ -448,6 +455,8 @@ mod tests {
         };
         assert_eq!(needs(&vec![(1, None), (2, Some(plain.clone()))]), 0);
         assert_eq!(needs(&vec![(1, Some(partial)), (2, Some(plain))]), FORMULAS);
+        let reference = Table { distribution: Distribution::Reference, ..Table::default() };
+        assert_eq!(needs(&vec![(1, Some(reference.into()))]), SHARDS);
         assert_eq!(needs(&vec![(20_002, Some(mood.into()))]), ENUMERATIONS);
         let key = ForeignKey::default();
         for (key, needed) in [

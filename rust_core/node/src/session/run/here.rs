@@ -24,20 +24,21 @@ pub(in crate::session) struct LocalRun {
 impl Sessions {
     /// Runs a query that reads no stored row on a worker of this node.
     pub(super) fn run_here(&mut self, below: &mut Below<'_>, id: SessionId) {
-        let memory = below.gateway.memory();
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
         let eval = match self.eval_here(id, &planned) {
             Ok(eval) => eval,
             Err(error) => return self.fail_running(below, id, error),
         };
+        let views = self.shard_views(below, id, &planned);
+        let memory = below.gateway.memory();
         let session = self.live.get_mut(&id).expect("it has just been answered");
         session.timing.wait(below.now, Some(Wait::Worker));
         let Some(running) = &mut session.running else { return };
         let worker = Arc::new(AtomicBool::new(false));
         running.worker = Some(worker.clone());
         let meter = Meter::of_query(memory, worker.clone());
-        let input = FragmentInput {
+        let mut input = FragmentInput {
             query: planned.query.clone(),
             tables: planned.tables.clone(),
             parameters: running.parameters.clone(),
@@ -50,7 +51,8 @@ impl Sessions {
         };
         let (local, number) = (self.local.clone(), running.number);
         let job = move || {
-            let result = run_without_storage(input, &worker);
+            let supplied = views.map_or(Ok(()), |views| views.supply(&mut input));
+            let result = supplied.and_then(|()| run_without_storage(input, &worker));
             local.post(LocalRun { session: id, statement: number, result });
         };
         self.runtime.submit(Pool::Sql, Box::new(job));

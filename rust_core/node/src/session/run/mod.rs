@@ -6,6 +6,7 @@
 
 mod here;
 mod news;
+mod shard_views;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};

@@ -2,6 +2,7 @@
 
 pub mod databases;
 pub mod replicas;
+pub mod shards;
 
 use phantom_base::Result;
 use phantom_types::EncodedRows;
@@ -102,6 +103,7 @@ pub struct Activity<'a> {
 pub fn is_live(table: &Table) -> bool {
     [ACTIVITY, LOCKS, databases::DATABASES, replicas::REPLICATION, replicas::SLOTS]
         .contains(&table.oid)
+        || shards::LIVE.contains(&table.oid)
 }
 
 /// The rows of `pg_stat_activity`.

@@ -1,6 +1,7 @@
 //! `pg_proc`, as far as our types, operators and functions go: a file a subject.
 
 mod arrays;
+mod citus;
 mod json;
 mod logs;
 mod names;
@@ -19,6 +20,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
     Procedure,
     [
         arrays::ROWS,
+        citus::ROWS,
         json::ROWS,
         logs::ROWS,
         names::ROWS,
@@ -36,7 +38,7 @@ const OF_NO_CATALOG: [u32; 10] = [1597, 2026, 2034, 2077, 2560, 2854, 2943, 3294
 
 /// Whether a procedure says what the catalog holds.
 pub fn asks_catalog(oid: u32) -> bool {
-    let mut rows = [names::ROWS, system::ROWS].into_iter();
+    let mut rows = [citus::ROWS, names::ROWS, system::ROWS].into_iter();
     let found = rows.find_map(|rows| {
         let place = rows.binary_search_by_key(&oid, |procedure| procedure.oid);
         place.ok().map(|place| &rows[place])

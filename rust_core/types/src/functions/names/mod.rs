@@ -1,5 +1,6 @@
 //! Functions of OIDs that have names, and of names in statements.
 
+pub(crate) mod citus;
 pub(crate) mod labels;
 pub(crate) mod system;
 

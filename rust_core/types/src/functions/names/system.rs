@@ -223,7 +223,7 @@ const UNITS: [(&str, i128); 6] = [
 
 /// `pg_size_pretty(bigint)`: in the first unit in which it has four digits or a few more, rounded half up.
 pub(crate) const SIZE_PRETTY: Kernel =
-    Kernel::scalar(|arguments, _| Ok(pretty(Int8::of(&arguments[0]).into())));
+    Kernel::scalar(|arguments, _| Ok(size_pretty(Int8::of(&arguments[0]).into())));
 
 /// `pg_size_pretty(numeric)`, which is what a distance in a log is. Only bytes are shown with their fraction.
 pub(crate) const NUMERIC_SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
@@ -233,14 +233,15 @@ pub(crate) const NUMERIC_SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     };
     if whole.abs() >= UNITS[0].1 {
-        return Ok(pretty(whole));
+        return Ok(size_pretty(whole));
     }
     let mut text = String::new();
     size.write(&mut text);
     Ok(Datum::text(&(text + " bytes")))
 });
 
-fn pretty(mut size: i128) -> Datum {
+/// A size in bytes as the text that `pg_size_pretty` returns.
+pub fn size_pretty(mut size: i128) -> Datum {
     let mut is_halved = false;
     for (at, (unit, limit)) in UNITS.into_iter().enumerate() {
         if size.abs() < limit {

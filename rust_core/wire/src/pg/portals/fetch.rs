@@ -122,7 +122,7 @@ impl PgSession {
         self.portals.get(name).expect("portals outlive their runs")
     }
 
-    pub(super) fn rest_of(&mut self, name: &str) -> &mut Rest {
+    pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut Rest {
         let portal = self.portals.get_mut(name).expect("portals outlive their runs");
         portal.rest.as_mut().expect("it was run")
     }

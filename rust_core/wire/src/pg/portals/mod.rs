@@ -90,7 +90,7 @@ impl Rest {
     }
 
     /// Puts a batch before those that are here.
-    fn put_first(&mut self, batch: Batch) {
+    pub(in crate::pg) fn put_first(&mut self, batch: Batch) {
         self.bytes += batch.size_bytes();
         self.batches.push_front(batch);
     }

@@ -4,6 +4,7 @@
 //! The change has failed if one of them does, or returns a row that is against it. A commit has steps too:
 //! foreign keys that were left to it (`due`), then what becomes of temporary tables (`clearing`).
 
+mod call;
 mod clearing;
 mod due;
 
@@ -26,6 +27,8 @@ pub(super) struct Steps {
     /// What waits for the end of the whole, once the change itself is through.
     of: Activity,
     notices: Vec<Error>,
+    /// Whether the change is a call of a function, whose result is one void value.
+    is_call: bool,
     /// See `SchemaChange::reads_newest_rows`.
     reads_newest: bool,
 }
@@ -54,7 +57,13 @@ impl PgSession {
     /// Runs statements one after the other, and goes on with what waits for them.
     pub(super) fn run_steps(&mut self, steps: &[Step], of: Activity) {
         let left = steps.iter().cloned().collect();
-        let steps = Steps { left, of: Activity::None, notices: Vec::new(), reads_newest: false };
+        let steps = Steps {
+            left,
+            is_call: false,
+            of: Activity::None,
+            notices: Vec::new(),
+            reads_newest: false,
+        };
         self.steps = Some(Box::new(steps));
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, of);
     }
@@ -67,9 +76,11 @@ impl PgSession {
         }
         let Body::Schema(change) = &statement.body else { return false };
         let left: VecDeque<Step> = change.steps().iter().cloned().collect();
-        let has_some = !left.is_empty();
+        // The steps of a call are not known yet.
+        let is_call = statement.returns_rows();
+        let has_some = is_call || !left.is_empty();
         let reads_newest = change.reads_newest_rows();
-        let steps = Steps { left, of: Activity::None, notices: Vec::new(), reads_newest };
+        let steps = Steps { left, is_call, of: Activity::None, notices: Vec::new(), reads_newest };
         self.steps = has_some.then(|| Box::new(steps));
         has_some
     }
@@ -92,6 +103,9 @@ impl PgSession {
                     (steps.of, steps.notices) = (activity, notices);
                 }
                 let Some(next) = steps.left.front() else {
+                    if steps.is_call {
+                        self.return_void(&steps.of);
+                    }
                     return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
                 };
                 let text = next.text.as_str().into();

@@ -1,0 +1,1 @@
+"""Distributed and reference tables, and the extension `citus`."""

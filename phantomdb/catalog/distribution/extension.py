@@ -1,0 +1,75 @@
+"""CREATE and DROP EXTENSION citus.
+
+The extension's functions and views are built in. Creating it only records it, as a schema with a
+reserved name, which `pg_extension` then shows.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, ClassVar
+
+from phantomdb.base.errors import Remark
+from phantomdb.catalog.alter import DuplicateObject
+from phantomdb.catalog.decisions import Decision, StillDependedOn, UndefinedObject, skipped
+from phantomdb.catalog.descriptors import Descriptor, Namespace
+
+
+@dataclass(frozen=True, slots=True)
+class CreateCitus:
+    """CREATE EXTENSION citus; `there` is its schema, if that exists."""
+
+    numbers_wanted: ClassVar[int] = 1
+
+    schema: str
+    if_not_exists: bool
+    there: Namespace | None
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new schema. Raises `DuplicateObject`."""
+        if self.there is None:
+            [oid] = numbers
+            return Decision({oid: Namespace(oid, 1, self.schema)})
+        message = 'extension "citus" already exists'
+        if not self.if_not_exists:
+            raise DuplicateObject(message)
+        return Decision(remarks=(Remark(DuplicateObject.sqlstate, f"{message}, skipping"),))
+
+
+@dataclass(frozen=True, slots=True)
+class DropCitus:
+    """DROP EXTENSION citus; `dependent` names a table that needs it."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    if_exists: bool
+    dependent: str | None
+    there: Namespace | None
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Remove the schema. Raises `UndefinedObject` or `StillDependedOn`."""
+        assert not numbers
+        if self.there is None:
+            message = 'extension "citus" does not exist'
+            if not self.if_exists:
+                raise UndefinedObject(message)
+            return Decision(remarks=(skipped(message),))
+        if self.dependent is not None:
+            raise StillDependedOn(
+                "cannot drop extension citus because other objects depend on it",
+                detail=f"table {self.dependent} depends on extension citus",
+                hint="Drop such tables, or call undistribute_table() on them.",
+            )
+        return Decision({self.there.oid: None})
+
+
+def decode(
+    kind: str, fields: Sequence[Any], found: Sequence[Descriptor | None]
+) -> CreateCitus | DropCitus | None:
+    """Read a change of the extension; `None` for any other change."""
+    there = next((it for it in found if isinstance(it, Namespace)), None)
+    match kind, *fields:
+        case "create_citus", schema, if_not_exists:
+            return CreateCitus(schema, if_not_exists, there)
+        case "drop_citus", if_exists, dependent:
+            return DropCitus(if_exists, dependent, there)
+    return None

@@ -1,0 +1,1 @@
+"""Places shards: chooses colocations, allocates their Raft groups, and spreads the leaders."""

@@ -1,0 +1,104 @@
+"""Spreads the leaders of shard groups over the members, and keeps group 2 with the primary.
+
+A group's preferred leader is the first eligible member in the order in which members campaign. So
+an election already gives the right leader, and only the groups of a member that fails or returns
+ever move. Each node transfers the groups that it leads; there is no coordinator.
+
+A transfer pauses a group's writes, and fails its open transactions with 40001. So a move must have
+been due for a while, and repeated moves to one member wait longer each time.
+"""
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+from math import inf
+
+import trio
+
+from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.consensus.elections import succession
+from phantomdb.core import Node
+
+#: How long a move must have been due. The wait doubles with each move to the same member.
+SETTLE_S = 2.0
+SETTLE_S_MAX = 300.0
+#: The wait is reset once no move to a member was needed for this much longer than the wait.
+CALM_S = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """A member as a possible leader."""
+
+    node: int
+    #: It serves, is not stopping or tagged `nofailover`, and its disk answers and has space.
+    is_eligible: bool
+    #: Lag only delays a move to it. If lag took groups away, every burst of writes would.
+    has_caught_up: bool
+
+
+def preferred_leader(group: int, members: Sequence[Candidate]) -> int | None:
+    """Return the member that should lead a shard group, or `None` if none is eligible."""
+    eligible = {member.node for member in members if member.is_eligible}
+    order = succession(group, [member.node for member in members])
+    return next((node for node in order if node in eligible), None)
+
+
+def plan(
+    led: Sequence[int], node: int, members: Sequence[Candidate], primary: int
+) -> dict[int, list[int]]:
+    """Return the groups that `node` should give up, by the members that should get them."""
+    ready = {it.node for it in members if it.is_eligible and it.has_caught_up} - {node}
+    moves: dict[int, list[int]] = {}
+    for group in led:
+        target = primary if group <= ROWS_GROUP else preferred_leader(group, members)
+        if group != SYSTEM_GROUP and target in ready:
+            moves.setdefault(target, []).append(group)
+    return moves
+
+
+class Backoff:
+    """Decides when moves to a member may happen."""
+
+    def __init__(self) -> None:
+        self._due_since: dict[int, float] = {}
+        #: By member: when groups last moved to it, and the wait before the next move.
+        self._last: dict[int, tuple[float, float]] = {}
+
+    def admit(self, targets: Collection[int], now: float) -> list[int]:
+        """Return those of `targets` that get their groups now."""
+        self._due_since = {target: self._due_since.get(target, now) for target in targets}
+        admitted = []
+        for target in targets:
+            moved_at, wait_s = self._last.get(target, (-inf, SETTLE_S))
+            if now - moved_at > wait_s + CALM_S:
+                wait_s = SETTLE_S
+            if now - self._due_since[target] >= wait_s:
+                self._last[target] = now, min(2 * wait_s, SETTLE_S_MAX)
+                del self._due_since[target]
+                admitted.append(target)
+        return admitted
+
+
+class LeaderBalancer:
+    """Transfers this node's leaderships according to `plan`."""
+
+    def __init__(
+        self,
+        node: Node,
+        members: Callable[[], Sequence[Candidate]],
+        is_paused: Callable[[], bool],
+    ) -> None:
+        """Nothing moves while `is_paused` reports maintenance mode."""
+        self._node = node
+        self._members = members
+        self._is_paused = is_paused
+        self._backoff = Backoff()
+
+    async def step(self) -> None:
+        """Start the transfers that are due. One that fails is due again later."""
+        node = self._node
+        led = [] if self._is_paused() else node.led()
+        moves = plan(led, node.id, self._members(), node.group(SYSTEM_GROUP).leader)
+        for target in self._backoff.admit(moves, trio.current_time()):
+            for group in moves[target]:
+                await node.leave(group, target)

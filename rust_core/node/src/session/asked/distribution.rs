@@ -1,0 +1,40 @@
+//! Resolves a call of `create_distributed_table` or a sibling just before it is decided, with the newest catalog.
+
+use phantom_base::Result;
+use phantom_sql::catalog::CatalogSnapshot;
+use phantom_sql::schema::{CallContext, SchemaChange};
+
+use crate::SHARDS;
+use crate::replication::refuse_unnamed;
+use crate::session::{Below, SessionId, Sessions};
+
+impl Sessions {
+    /// The resolved form of a session's change, if that is such a call. The session gets the call's steps.
+    ///
+    /// # Errors
+    /// For bad arguments, and while some member's release knows no shards.
+    pub(super) fn resolve_call(
+        &mut self,
+        below: &Below<'_>,
+        id: SessionId,
+        change: &SchemaChange,
+        catalog: &CatalogSnapshot,
+    ) -> Result<Option<SchemaChange>> {
+        let SchemaChange::Distribution(call) = change else { return Ok(None) };
+        // The control plane allocates shard groups before any descriptor is written.
+        refuse_unnamed(SHARDS, below.leaders.named_by_all()).map_err(|refused| refused.told())?;
+        let cluster = self.catalog_of_cluster(id);
+        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let running = session.running.as_ref().expect("the caller looked it up");
+        let resolved = call.resolve(CallContext {
+            parameters: &running.parameters,
+            eval: &session.pg.eval(),
+            shard_count: session.pg.settings().shard_count(),
+            catalog,
+            cluster: &cluster,
+        })?;
+        let resolved = SchemaChange::Distribution(Box::new(resolved));
+        session.pg.replace_steps(resolved.steps());
+        Ok(Some(resolved))
+    }
+}

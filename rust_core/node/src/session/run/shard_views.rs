@@ -1,0 +1,53 @@
+//! Supplies Citus's live relations to a query that runs on this node.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Map, Result};
+use phantom_sql::catalog::{CatalogSnapshot, Table};
+use phantom_sql::execute::FragmentInput;
+use phantom_sql::statement::Planned;
+use phantom_sql::system::shards::{Cluster, LIVE};
+
+use crate::catalog::Catalog;
+use crate::health::Profile;
+use crate::session::{Below, SessionId, Sessions};
+
+/// The cluster as a query finds it. A worker makes the rows, since sizes may need the disk.
+pub(super) struct ShardViews {
+    tables: Arc<CatalogSnapshot>,
+    sizes: Catalog,
+    profile: Arc<Profile>,
+    leaders: Map<u32, u32>,
+}
+
+impl Sessions {
+    /// `None` unless the query reads such a relation.
+    pub(super) fn shard_views(
+        &mut self,
+        below: &Below<'_>,
+        id: SessionId,
+        planned: &Planned,
+    ) -> Option<ShardViews> {
+        planned.tables.iter().find(|table| LIVE.contains(&table.oid))?;
+        let leader = |set| Some((set, below.leaders.leader(self.catalog.group_of(set).ok()?).0));
+        let leaders = self.catalog.sets().into_iter().filter_map(leader).collect();
+        let (sizes, profile) = (self.catalog.clone(), Arc::clone(&self.profile));
+        Some(ShardViews { tables: self.catalog_of(id), sizes, profile, leaders })
+    }
+}
+
+impl ShardViews {
+    /// Gives a query the rows of those relations that it reads.
+    pub(super) fn supply(&self, input: &mut FragmentInput) -> Result<()> {
+        let cluster = Cluster {
+            catalog: &self.tables,
+            nodes: &self.profile.members,
+            leaders: &self.leaders,
+            size_bytes: &|table: &Table, set| self.sizes.shard_bytes(table, set),
+        };
+        let names = &mut Arc::make_mut(&mut input.eval.format).names;
+        for table in input.tables.iter().filter(|table| LIVE.contains(&table.oid)) {
+            *names = std::mem::take(names).with_rows(table.oid, cluster.rows(table.oid)?);
+        }
+        Ok(())
+    }
+}

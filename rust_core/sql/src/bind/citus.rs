@@ -1,0 +1,183 @@
+//! Citus's statements: its extension, the calls that distribute tables, and its functions that return rows.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, SelectStmt};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::coerce::Context;
+use super::scope::Scope;
+use super::{Binder, Bound, BoundStatement, inner, string_of, strings_of};
+use crate::bound::{Expr, JoinTree};
+use crate::schema::{DistributionChange, DistributionFunction, NamespaceChange, SchemaChange};
+use crate::settings::is_asked;
+use crate::statement::{Body, ResultColumn};
+use crate::system::shards::FUNCTIONS;
+
+const EXTENSION: &str = "citus";
+/// Where the arguments of a call stand, for errors.
+const ARGUMENTS: &str = "arguments of distribution functions";
+
+/// The name of the built-in function that a call may mean.
+fn name_of(call: &protobuf::FuncCall) -> Option<&str> {
+    match *strings_of(&call.funcname) {
+        [name] | ["pg_catalog", name] => Some(name),
+        _ => None,
+    }
+}
+
+/// A call without the clauses of aggregates and windows.
+fn plain_call(node: Option<&Node>) -> Option<&protobuf::FuncCall> {
+    let Some(Node::FuncCall(call)) = node else { return None };
+    let has_clauses = call.agg_star || call.agg_distinct || call.agg_filter.is_some();
+    let is_plain = !has_clauses && call.agg_order.is_empty() && call.over.is_none();
+    (is_plain && !call.func_variadic).then_some(call)
+}
+
+/// A SELECT of one distribution function and nothing else: the function, its call, and the result's name.
+pub(super) fn distribution_call(
+    select: &SelectStmt,
+) -> Option<(DistributionFunction, &protobuf::FuncCall, &str)> {
+    let [target] = select.target_list.as_slice() else { return None };
+    let Some(Node::ResTarget(target)) = inner(Some(target)) else { return None };
+    let call = plain_call(inner(target.val.as_deref()))?;
+    let name = name_of(call)?;
+    let function = DistributionFunction::named(name)?;
+    let alone = SelectStmt {
+        target_list: select.target_list.clone(),
+        limit_option: select.limit_option,
+        op: select.op,
+        ..SelectStmt::default()
+    };
+    let column = if target.name.is_empty() { name } else { &target.name };
+    (*select == alone).then_some((function, call, column))
+}
+
+/// Refuses a function of Citus in a place where it cannot stand.
+///
+/// # Errors
+/// `0A000`, with a hint at the form that works.
+pub(super) fn refuse_misplaced(name: &str) -> Result<()> {
+    let hint = if DistributionFunction::named(name).is_some() {
+        format!("Call it in a statement of its own: SELECT {name}(...).")
+    } else if FUNCTIONS.contains(&name) {
+        format!("Use SELECT * FROM {name}().")
+    } else {
+        return Ok(());
+    };
+    Err(Error::unsupported(format!("{name} in this place")).with_hint(hint))
+}
+
+/// CREATE EXTENSION.
+pub(super) fn create_extension(create: &protobuf::CreateExtensionStmt) -> Result<Body> {
+    if create.extname != EXTENSION {
+        return Err(Error::unsupported(format!("CREATE EXTENSION \"{}\"", create.extname))
+            .with_hint("The only extension is citus."));
+    }
+    for option in &create.options {
+        if let Some(Node::DefElem(option)) = inner(Some(option))
+            && option.defname == "schema"
+            && option.arg.as_deref().and_then(string_of) != Some("pg_catalog")
+        {
+            let message = "extension \"citus\" must be installed in schema \"pg_catalog\"";
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
+    let change = NamespaceChange::CreateCitus { if_not_exists: create.if_not_exists };
+    Ok(Body::Schema(SchemaChange::Namespace(change)))
+}
+
+/// DROP EXTENSION.
+pub(super) fn drop_extension(drop: &protobuf::DropStmt) -> Result<Body> {
+    if let Some(other) = strings_of(&drop.objects).into_iter().find(|name| *name != EXTENSION) {
+        return Err(Error::unsupported(format!("DROP EXTENSION \"{other}\"")));
+    }
+    let change = NamespaceChange::DropCitus { if_exists: drop.missing_ok };
+    Ok(Body::Schema(SchemaChange::Namespace(change)))
+}
+
+impl Binder<'_> {
+    /// Binds a SELECT that is a call of a distribution function, as a schema change with one row.
+    pub(super) fn distribution_statement(
+        &mut self,
+        select: &SelectStmt,
+    ) -> Result<Option<BoundStatement>> {
+        let Some((function, call, name)) = distribution_call(select) else { return Ok(None) };
+        let parameters = function.parameters();
+        let mut given: Vec<Option<Expr>> = vec![None; parameters.len()];
+        let mut has_names = false;
+        for (position, argument) in call.args.iter().enumerate() {
+            let (at, value) = match inner(Some(argument)) {
+                Some(Node::NamedArgExpr(named)) => {
+                    has_names = true;
+                    let at = parameters.iter().position(|(name, _)| *name == named.name);
+                    (at, inner(named.arg.as_deref()))
+                }
+                value => (Some(position).filter(|_| !has_names), value),
+            };
+            let place = at.and_then(|at| given.get_mut(at).zip(parameters.get(at)));
+            let (Some((slot @ None, (_, ty))), Some(value)) = (place, value) else {
+                return Err(self.wrong_arguments(function, call));
+            };
+            *slot = Some(self.distribution_argument(value, *ty, call.location)?);
+        }
+        if given.iter().take(function.required()).any(Option::is_none) {
+            return Err(self.wrong_arguments(function, call));
+        }
+        let arguments = given.into_iter().zip(parameters);
+        let arguments = arguments.map(|(value, (_, ty))| value.unwrap_or_else(|| Expr::null(*ty)));
+        let change = DistributionChange::new(function, arguments.collect());
+        let body = Body::Schema(SchemaChange::Distribution(Box::new(change)));
+        let (name, ty) = (name.to_owned(), TypeId::VOID);
+        let column = ResultColumn { name, table: 0, attnum: 0, ty, typmod: NO_TYPMOD };
+        Ok(Some((Bound::Other(Box::new(body)), vec![column])))
+    }
+
+    fn distribution_argument(&mut self, node: &Node, ty: TypeId, location: i32) -> Result<Expr> {
+        let value = self.over_row(node, ARGUMENTS)?;
+        if value.has_subquery() || value.draws() || value.any(&mut is_asked) {
+            let what = format!("a subquery, a setting or a volatile function in {ARGUMENTS}");
+            return Err(self.unsupported(location, what));
+        }
+        // A table's name is looked up when the call runs, in the newest catalog.
+        let is_name = ty == TypeId::REGCLASS && value.ty.is_text();
+        let ty = if is_name { TypeId::TEXT } else { ty };
+        let value = self.coerce(value, ty, NO_TYPMOD, Context::Assignment, location)?;
+        Ok(self.settled(value)?.0)
+    }
+
+    fn wrong_arguments(&self, function: DistributionFunction, call: &protobuf::FuncCall) -> Error {
+        let names: Vec<&str> = function.parameters().iter().map(|(name, _)| *name).collect();
+        let required = names.iter().take(function.required()).copied().collect::<Vec<_>>();
+        let message = format!("function {} does not take these arguments", function.tag());
+        self.error(sqlstate::UNDEFINED_FUNCTION, call.location, message).with_hint(format!(
+            "Its parameters are ({}), of which it needs ({}).",
+            names.join(", "),
+            required.join(", ")
+        ))
+    }
+
+    /// Binds `FROM citus_shard_sizes()` and its like, which read the system relation of the same name.
+    pub(super) fn range_citus(
+        &mut self,
+        range: &protobuf::RangeFunction,
+    ) -> Result<Option<(JoinTree, Scope)>> {
+        let [item] = range.functions.as_slice() else { return Ok(None) };
+        let Some(Node::List(list)) = inner(Some(item)) else { return Ok(None) };
+        let call = plain_call(inner(list.items.first())).filter(|call| call.args.is_empty());
+        let name = call.and_then(name_of).filter(|name| FUNCTIONS.contains(name));
+        let Some(name) = name.filter(|_| !range.ordinality && range.coldeflist.is_empty()) else {
+            return Ok(None);
+        };
+        let range = protobuf::RangeVar {
+            schemaname: "pg_catalog".to_owned(),
+            relname: name.to_owned(),
+            alias: range.alias.clone(),
+            location: call.map_or(-1, |call| call.location),
+            ..protobuf::RangeVar::default()
+        };
+        let table = self.range_variable(&range)?;
+        let (relation, scope) = self.table_scope(table, &range)?;
+        Ok(Some((JoinTree::Relation(relation), scope)))
+    }
+}

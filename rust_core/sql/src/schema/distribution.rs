@@ -1,0 +1,458 @@
+//! `create_distributed_table` and its siblings: calls that change how tables are distributed.
+//!
+//! The arguments may be bind parameters, so a call is checked when it runs: `resolve` turns it into the tables
+//! that change and the steps that copy their rows. The control plane then chooses the shards
+//! (`phantomdb/sharding/colocation.py`) and makes the descriptors (`phantomdb/catalog/distribution`).
+//!
+//! A table whose rows move gets empty storage. Its old rows are a hidden table with the old distribution until
+//! the steps have copied and dropped them, all in the caller's transaction.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format, is_temporary, quoted};
+
+use super::write::Out;
+use super::{Step, TableName, Written};
+use crate::bound::Expr;
+use crate::catalog::{CatalogSnapshot, Distribution, SHARD_COUNT_MAX, Sharding, Table};
+use crate::execute::scalar::{NoColumns, Scope};
+use crate::system::NOBODYS;
+
+/// A function of Citus that changes a distribution.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DistributionFunction {
+    /// `create_distributed_table`
+    Distribute,
+    /// `create_reference_table`
+    Reference,
+    /// `undistribute_table`
+    Undistribute,
+    /// `alter_distributed_table`
+    Alter,
+}
+
+impl DistributionFunction {
+    /// The function of this name.
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [Self::Distribute, Self::Reference, Self::Undistribute, Self::Alter];
+        all.into_iter().find(|function| function.tag().strip_suffix("()") == Some(name))
+    }
+
+    /// Its name in messages.
+    pub fn tag(self) -> &'static str {
+        match self {
+            Self::Distribute => "create_distributed_table()",
+            Self::Reference => "create_reference_table()",
+            Self::Undistribute => "undistribute_table()",
+            Self::Alter => "alter_distributed_table()",
+        }
+    }
+
+    /// The names and types of its parameters.
+    pub fn parameters(self) -> &'static [(&'static str, TypeId)] {
+        const TABLE: (&str, TypeId) = ("table_name", TypeId::REGCLASS);
+        const COLUMN: (&str, TypeId) = ("distribution_column", TypeId::TEXT);
+        const COLOCATE: (&str, TypeId) = ("colocate_with", TypeId::TEXT);
+        const COUNT: (&str, TypeId) = ("shard_count", TypeId::INT4);
+        match self {
+            Self::Distribute => {
+                &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
+            }
+            Self::Reference => &[TABLE],
+            Self::Undistribute => &[TABLE, ("cascade_via_foreign_keys", TypeId::BOOL)],
+            Self::Alter => {
+                &[TABLE, COLUMN, COUNT, COLOCATE, ("cascade_to_colocated", TypeId::BOOL)]
+            }
+        }
+    }
+
+    /// How many leading parameters have no default.
+    pub fn required(self) -> usize {
+        if self == Self::Distribute { 2 } else { 1 }
+    }
+}
+
+/// A call of such a function.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DistributionChange {
+    /// The function.
+    pub function: DistributionFunction,
+    /// An argument for each parameter; NULL where none was given. A table may be given as text.
+    pub arguments: Vec<Expr>,
+    /// What the call does, once it is resolved.
+    plan: Option<Plan>,
+}
+
+/// What a call is resolved with.
+#[derive(Clone, Copy)]
+pub struct CallContext<'a> {
+    /// The values of the statement's parameters.
+    pub parameters: &'a [Datum],
+    /// The session's formats and names.
+    pub eval: &'a EvalContext,
+    /// The session's `citus.shard_count`.
+    pub shard_count: u32,
+    /// The session's database, as its transaction sees it.
+    pub catalog: &'a CatalogSnapshot,
+    /// The same of all databases, which share the shard groups.
+    pub cluster: &'a CatalogSnapshot,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct Plan {
+    /// The tables that change, each with its new distribution column or 0.
+    tables: Vec<(Arc<Table>, u16)>,
+    target: Target,
+    /// First set, shard count and column type of every colocation in the cluster.
+    in_use: Set<(u32, u32, u32)>,
+    steps: Vec<Step>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Target {
+    Local,
+    Reference,
+    Hash { count: u32, ty: TypeId, colocation: Colocation },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Colocation {
+    /// With other tables of the same shard count and column type.
+    Default,
+    /// With no other table.
+    Alone,
+    /// In the shards that begin at this set.
+    At(u32),
+}
+
+type Changed = (Vec<(Arc<Table>, u16)>, Target);
+
+impl DistributionChange {
+    pub(crate) fn new(function: DistributionFunction, arguments: Vec<Expr>) -> Self {
+        Self { function, arguments, plan: None }
+    }
+
+    /// The call with the tables that it changes and its steps.
+    ///
+    /// # Errors
+    /// For arguments that do not fit the table or each other.
+    pub fn resolve(&self, context: CallContext<'_>) -> Result<Self> {
+        let scope = Scope::new(context.parameters, context.eval);
+        let values = self.arguments.iter().map(|argument| scope.value(argument, &NoColumns));
+        let values = values.collect::<Result<_>>()?;
+        let call = Call { function: self.function, values, context };
+        let table = call.table(call.required("table_name")?)?;
+        let (tables, target) = match self.function {
+            DistributionFunction::Distribute => call.distribute(table)?,
+            DistributionFunction::Reference => {
+                refuse_distributed(&table)?;
+                (vec![(table, 0)], Target::Reference)
+            }
+            DistributionFunction::Undistribute => call.undistribute(table)?,
+            DistributionFunction::Alter => call.alter(table)?,
+        };
+        let moved = tables.iter().filter(|(table, _)| target.moves_rows_of(table));
+        let steps = moved.flat_map(|(table, _)| copying(table)).collect();
+        let colocation = |table: &Arc<Table>| {
+            let sharding = table.sharding()?;
+            Some((sharding.first_set, sharding.count, column_type(table, sharding).0))
+        };
+        let in_use = context.cluster.tables().filter_map(colocation).collect();
+        Ok(Self { plan: Some(Plan { tables, target, in_use, steps }), ..self.clone() })
+    }
+
+    pub(super) fn steps(&self) -> &[Step] {
+        self.plan.as_ref().map_or(&[], |plan| &plan.steps)
+    }
+
+    pub(super) fn names(&self) -> Vec<TableName> {
+        let tables = self.plan.iter().flat_map(|plan| &plan.tables);
+        tables.map(|(table, _)| (table.schema.clone(), table.name.clone())).collect()
+    }
+
+    /// Writes [`distribute`, [[column, hidden table | null]..], target]. The target is `local`, `reference` or
+    /// [shard count, column type, `default` | `none` | first set, [[first set, shard count, column type]..]].
+    pub(super) fn write(&self, out: &mut Out<'_>) -> Written {
+        let plan = self.plan.as_ref().expect("a call is resolved before it is decided");
+        out.array(3)?.str("distribute")?.array(plan.tables.len() as u64)?;
+        for (table, column) in &plan.tables {
+            let hidden = plan.target.moves_rows_of(table).then(|| hidden_name(table));
+            out.array(2)?.u16(*column)?.encode(hidden)?;
+        }
+        match plan.target {
+            Target::Local => out.str("local")?,
+            Target::Reference => out.str("reference")?,
+            Target::Hash { count, ty, colocation } => {
+                out.array(4)?.u32(count)?.u32(ty.0)?;
+                match colocation {
+                    Colocation::Default => out.str("default")?,
+                    Colocation::Alone => out.str("none")?,
+                    Colocation::At(first_set) => out.u32(first_set)?,
+                };
+                out.encode(plan.in_use.iter().collect::<Vec<_>>())?
+            }
+        };
+        Ok(())
+    }
+}
+
+impl Target {
+    /// Local and reference tables have their rows in the same place.
+    fn moves_rows_of(self, table: &Table) -> bool {
+        table.is_distributed() || matches!(self, Self::Hash { .. })
+    }
+}
+
+/// A call with the values of its arguments.
+struct Call<'a> {
+    function: DistributionFunction,
+    values: Vec<Datum>,
+    context: CallContext<'a>,
+}
+
+impl Call<'_> {
+    fn given(&self, name: &str) -> Option<&Datum> {
+        let at = self.function.parameters().iter().position(|(known, _)| *known == name)?;
+        self.values.get(at).filter(|value| !value.is_null())
+    }
+
+    fn required(&self, name: &str) -> Result<&Datum> {
+        self.given(name).ok_or_else(|| {
+            let message = format!("argument {name} of {} must not be null", self.function.tag());
+            Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message)
+        })
+    }
+
+    fn is_set(&self, name: &str) -> bool {
+        self.given(name).and_then(Datum::as_bool) == Some(true)
+    }
+
+    /// The ordinary table that a name or a `regclass` stands for.
+    fn table(&self, value: &Datum) -> Result<Arc<Table>> {
+        let CallContext { eval, catalog, .. } = self.context;
+        let value = match value.as_str() {
+            Some(name) => format::read_text(TypeId::REGCLASS, NO_TYPMOD, name, eval)?,
+            None => value.clone(),
+        };
+        let Datum::Registered(_, oid) = value else {
+            return Err(Error::internal("a table argument is a regclass"));
+        };
+        let Some(name) = eval.format.names.name_of(oid) else {
+            let message = format!("relation with OID {oid} does not exist");
+            return Err(Error::new(sqlstate::UNDEFINED_TABLE, message));
+        };
+        let Some(table) = catalog.table_by_oid(oid).filter(|table| table.kind() == "table") else {
+            return Err(Error::new(
+                sqlstate::WRONG_OBJECT_TYPE,
+                format!("\"{name}\" is not a table"),
+            ));
+        };
+        if table.colocation == NOBODYS {
+            let message = format!("permission denied: \"{name}\" is a system catalog");
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        }
+        if is_temporary(&table.schema) {
+            let message = format!("cannot distribute temporary table \"{name}\"");
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        Ok(Arc::clone(table))
+    }
+
+    fn distribute(&self, table: Arc<Table>) -> Result<Changed> {
+        refuse_distributed(&table)?;
+        let column = distribution_column(&table, self.required("distribution_column")?)?;
+        match self.given("distribution_type").and_then(Datum::as_str) {
+            None | Some("hash") => {}
+            Some(other @ ("range" | "append")) => {
+                return Err(Error::unsupported(format!("distribution type \"{other}\""))
+                    .with_hint("Tables are distributed by \"hash\"."));
+            }
+            Some(other) => {
+                return Err(invalid(format!("invalid distribution type \"{other}\""))
+                    .with_hint("Tables are distributed by \"hash\"."));
+            }
+        }
+        let target = self.shards(&table, column, self.context.shard_count)?;
+        Ok((vec![(table, column)], target))
+    }
+
+    fn alter(&self, table: Arc<Table>) -> Result<Changed> {
+        let old = sharding_of(&table, "alter the distribution of")?;
+        let column = self.given("distribution_column").map(|it| distribution_column(&table, it));
+        let column = column.transpose()?.unwrap_or(old.column);
+        let mut target = self.shards(&table, column, old.count)?;
+        if let Target::Hash { count, ty, colocation } = &mut target {
+            let may_stay = (*count, *ty) == (old.count, column_type(&table, old));
+            if may_stay && self.given("colocate_with").is_none() {
+                *colocation = Colocation::At(old.first_set);
+            }
+            if (*colocation, *count, column)
+                == (Colocation::At(old.first_set), old.count, old.column)
+            {
+                let message = format!("this call changes nothing about table \"{}\"", table.name);
+                return Err(invalid(message)
+                    .with_hint("Give another distribution_column, shard_count or colocate_with."));
+            }
+        }
+        if !self.is_set("cascade_to_colocated") {
+            return Ok((vec![(table, column)], target));
+        }
+        if column != old.column {
+            return Err(invalid(
+                "distribution_column cannot be cascaded to colocated tables".into(),
+            ));
+        }
+        let colocated = self.context.catalog.tables().filter_map(|other| {
+            let sharding = other.sharding().filter(|it| it.sets() == old.sets())?;
+            let is_alike = column_type(other, sharding) == column_type(&table, old);
+            is_alike.then(|| (Arc::clone(other), sharding.column))
+        });
+        Ok((colocated.collect(), target))
+    }
+
+    fn undistribute(&self, table: Arc<Table>) -> Result<Changed> {
+        if table.distribution == Distribution::Local {
+            sharding_of(&table, "undistribute")?;
+        }
+        let cascades = self.is_set("cascade_via_foreign_keys");
+        let (mut seen, mut next) = (Set::from([table.oid]), vec![table]);
+        let mut tables = Vec::new();
+        while let Some(table) = next.pop() {
+            let parents = table.foreign_keys.iter().map(|key| &key.parent);
+            let connected = parents.chain(&table.referenced_by).filter(|_| cascades);
+            let new = connected.filter(|oid| seen.insert(**oid));
+            next.extend(new.filter_map(|oid| self.context.catalog.table_by_oid(*oid)).cloned());
+            if table.distribution != Distribution::Local {
+                tables.push((table, 0));
+            }
+        }
+        Ok((tables, Target::Local))
+    }
+
+    /// The shards that `shard_count` and `colocate_with` ask for.
+    fn shards(&self, table: &Table, column: u16, default_count: u32) -> Result<Target> {
+        let ty = table.column(column).expect("it was found by its name").ty;
+        let count =
+            self.given("shard_count").and_then(Datum::as_i64).map(shard_count).transpose()?;
+        let with = self.given("colocate_with");
+        let colocation = match with.and_then(Datum::as_str).unwrap_or("default") {
+            word if word.eq_ignore_ascii_case("default") => Colocation::Default,
+            word if word.eq_ignore_ascii_case("none") => Colocation::Alone,
+            _ => {
+                let other = self.table(self.required("colocate_with")?)?;
+                return self.beside(table, (ty, count), &other);
+            }
+        };
+        Ok(Target::Hash { count: count.unwrap_or(default_count), ty, colocation })
+    }
+
+    /// The shards of another table.
+    fn beside(
+        &self,
+        table: &Table,
+        (ty, count): (TypeId, Option<u32>),
+        other: &Table,
+    ) -> Result<Target> {
+        let sharding = sharding_of(other, "colocate with")?;
+        let (own, theirs) = (&table.name, &other.name);
+        let message = format!("cannot colocate tables \"{own}\" and \"{theirs}\"");
+        if ty != column_type(other, sharding) {
+            let [own, theirs] =
+                [ty, column_type(other, sharding)].map(|ty| self.context.catalog.type_name(ty));
+            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_detail(format!(
+                "The distribution columns have the types {own} and {theirs}."
+            )));
+        }
+        if let Some(count) = count.filter(|count| *count != sharding.count) {
+            return Err(invalid(message)
+                .with_detail(format!("\"{theirs}\" has {} shards, not {count}.", sharding.count))
+                .with_hint("Leave shard_count out."));
+        }
+        Ok(Target::Hash {
+            count: sharding.count,
+            ty,
+            colocation: Colocation::At(sharding.first_set),
+        })
+    }
+}
+
+fn invalid(message: String) -> Error {
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+}
+
+fn shard_count(count: i64) -> Result<u32> {
+    let valid = u32::try_from(count).ok().filter(|count| (1..=SHARD_COUNT_MAX).contains(count));
+    valid.ok_or_else(|| {
+        invalid(format!(
+            "{count} is outside the valid range for shard_count (1 .. {SHARD_COUNT_MAX})"
+        ))
+    })
+}
+
+fn refuse_distributed(table: &Table) -> Result<()> {
+    let (what, hint) = match table.distribution {
+        Distribution::Local => return Ok(()),
+        Distribution::Reference => ("a reference table", "Call undistribute_table() first."),
+        Distribution::Hash(_) => {
+            ("distributed", "Use alter_distributed_table() or undistribute_table().")
+        }
+    };
+    let message = format!("table \"{}\" is already {what}", table.name);
+    Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message).with_hint(hint))
+}
+
+fn sharding_of<'t>(table: &'t Table, action: &str) -> Result<&'t Sharding> {
+    table.sharding().ok_or_else(|| {
+        let message = format!("cannot {action} table \"{}\": it is not distributed", table.name);
+        Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+    })
+}
+
+fn column_type(table: &Table, sharding: &Sharding) -> TypeId {
+    table.column(sharding.column).expect("a descriptor has its distribution column").ty
+}
+
+/// The number of the column of this name, if the table can be distributed by it.
+fn distribution_column(table: &Table, name: &Datum) -> Result<u16> {
+    let name = name.as_str().unwrap_or_default();
+    let Some(attnum) = table.attnum(name) else {
+        let message = format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
+        return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
+    };
+    let message = format!("cannot distribute table \"{}\" by column \"{name}\"", table.name);
+    let ty = table.column(attnum).expect("it was just found").ty;
+    if ty.element().unwrap_or(ty) == TypeId::JSON {
+        return Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message)
+            .with_detail(format!("Type {} has no hash function.", ty.sql_name()))
+            .with_hint("Choose a column whose values can be compared for equality."));
+    }
+    let key = table.primary_key.iter().filter_map(|attnum| table.column(*attnum));
+    let key: Vec<String> = key.map(|column| quoted(&column.name)).collect();
+    if let Some(first) = key.first().filter(|_| !table.primary_key.contains(&attnum)) {
+        let (key, name) = (key.join(", "), quoted(name));
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+            .with_detail(format!(
+                "The primary key ({key}) does not contain the distribution column."
+            ))
+            .with_hint(format!("Use PRIMARY KEY ({name}, {key}), or distribute by {first}.")));
+    }
+    Ok(attnum)
+}
+
+/// The name of the table that holds the old rows while they are copied.
+fn hidden_name(table: &Table) -> String {
+    format!("........pg.rows.{}........", table.oid)
+}
+
+/// The steps that copy a table's rows. No value changes, so foreign keys are not checked again.
+fn copying(table: &Table) -> [Step; 2] {
+    let columns = table.columns.iter().filter(|column| !column.is_dropped);
+    let columns = columns.map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
+    let (schema, name) = (quoted(&table.schema), quoted(&table.name));
+    let hidden = format!("{schema}.{}", quoted(&hidden_name(table)));
+    let copy = format!(
+        "INSERT INTO {schema}.{name} ({columns}) OVERRIDING SYSTEM VALUE SELECT {columns} FROM {hidden}"
+    );
+    let untouched = table.foreign_keys.iter().map(|key| key.oid).collect();
+    [Step { untouched, ..Step::of(copy) }, Step::of(format!("DROP TABLE {hidden}"))]
+}

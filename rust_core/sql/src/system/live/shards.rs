@@ -1,0 +1,307 @@
+//! Citus's relations: distributed tables, their shards, and the nodes that hold them.
+//!
+//! `pg_dist_partition`, `pg_dist_shard` and the extension's rows come from the catalog alone. The others are live:
+//! they show nodes, leaders or sizes. Every node has a replica of every shard, and sizes are those of the replica
+//! on the node that answers.
+
+use std::ops::RangeInclusive;
+
+use phantom_base::{Map, Result};
+use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted, size_pretty};
+
+use super::{Rows, relation};
+use crate::catalog::{CatalogSnapshot, Distribution, Table};
+use crate::schema::CITUS_SCHEMA;
+
+/// The OIDs of all relations here. They are not PostgreSQL's, so only a database with the extension lists them.
+pub const RELATIONS: RangeInclusive<u32> = 9_300..=9_399;
+/// The OIDs of the live ones.
+pub const LIVE: RangeInclusive<u32> = 9_310..=9_399;
+/// Relations that Citus has as functions without arguments.
+pub const FUNCTIONS: [&str; 3] =
+    ["citus_shard_sizes", "citus_get_active_worker_nodes", "citus_check_cluster_node_health"];
+
+/// The release of Citus whose names and columns these are.
+const VERSION: &str = "12.1-1";
+const PG_CATALOG: u32 = 11;
+/// Ids are made of a number and a part below this: a table's OID and a shard's index, a shard's id and a node.
+const ID_FACTOR: i64 = 1_000;
+
+/// A member of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShownNode {
+    /// Its number.
+    pub node: u32,
+    /// Its name.
+    pub name: String,
+    /// The host of its SQL listener.
+    pub host: String,
+    /// The port of its SQL listener.
+    pub port: u16,
+    /// Whether it runs and can be reached from here.
+    pub is_active: bool,
+    /// The nodes that it has links to, itself included; empty if that is unknown.
+    pub linked: Vec<u32>,
+}
+
+/// What the live relations are made of.
+pub struct Cluster<'a> {
+    /// The tables of one database.
+    pub catalog: &'a CatalogSnapshot,
+    /// All members.
+    pub nodes: &'a [ShownNode],
+    /// The node that leads the group of each set, where one is known.
+    pub leaders: &'a Map<u32, u32>,
+    /// The bytes of a table's rows and indexes in one set.
+    pub size_bytes: &'a dyn Fn(&Table, u32) -> u64,
+}
+
+/// A shard of a distributed table, or the single one of a reference table.
+struct Shard<'a> {
+    table: &'a Table,
+    set: u32,
+}
+
+impl Shard<'_> {
+    fn index(&self) -> u32 {
+        self.set - self.table.sets().start
+    }
+
+    fn id(&self) -> i64 {
+        i64::from(self.table.oid) * ID_FACTOR + i64::from(self.index())
+    }
+}
+
+fn tables(catalog: &CatalogSnapshot) -> impl Iterator<Item = &Table> {
+    catalog.tables().map(|table| &**table).filter(|table| table.distribution != Distribution::Local)
+}
+
+fn shards(catalog: &CatalogSnapshot) -> impl Iterator<Item = Shard<'_>> {
+    tables(catalog).flat_map(|table| table.sets().map(move |set| Shard { table, set }))
+}
+
+fn kind(table: &Table) -> &'static str {
+    if table.is_distributed() { "distributed" } else { "reference" }
+}
+
+fn column_name(table: &Table) -> Option<&str> {
+    Some(&table.column(table.sharding()?.column)?.name)
+}
+
+/// The id of the shard that holds a value, which is read as the distribution column's type. `None` if the
+/// table is local, or is distributed and the value is NULL.
+///
+/// # Errors
+/// Those of reading the value.
+pub fn shard_id(table: &Table, value: &Datum, eval: &EvalContext) -> Result<Option<i64>> {
+    let set = match &table.distribution {
+        Distribution::Reference => table.colocation,
+        Distribution::Hash(sharding) if !value.is_null() => {
+            let ty = table.column(sharding.column).expect("a descriptor has the column").ty;
+            let mut text = String::new();
+            format::write_text(value, &eval.format, &mut text);
+            sharding.set_of_value(&format::read_text(ty, NO_TYPMOD, &text, eval)?)
+        }
+        _ => return Ok(None),
+    };
+    Ok(Some(Shard { table, set }.id()))
+}
+
+pub(in crate::system) fn pg_extension(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let Some(schema) = catalog.namespace(CITUS_SCHEMA) else { return Ok(()) };
+    rows.add(&[
+        ("oid", schema.oid.into()),
+        ("extname", "citus".into()),
+        ("extowner", catalog.access_of_schema(CITUS_SCHEMA).owner.into()),
+        ("extnamespace", PG_CATALOG.into()),
+        ("extrelocatable", false.into()),
+        ("extversion", VERSION.into()),
+    ])
+}
+
+pub(in crate::system) fn pg_available_extensions(
+    catalog: &CatalogSnapshot,
+    rows: &mut Rows,
+) -> Result<()> {
+    rows.add(&[
+        ("name", "citus".into()),
+        ("default_version", VERSION.into()),
+        ("installed_version", catalog.has_schema(CITUS_SCHEMA).then_some(VERSION).into()),
+        ("comment", "distributed tables".into()),
+    ])
+}
+
+pub(in crate::system) fn pg_dist_partition(
+    catalog: &CatalogSnapshot,
+    rows: &mut Rows,
+) -> Result<()> {
+    tables(catalog).try_for_each(|table| {
+        let (method, model) = if table.is_distributed() { ("h", "s") } else { ("n", "t") };
+        rows.add(&[
+            ("logicalrelid", table.oid.into()),
+            ("partmethod", method.into()),
+            ("partkey", column_name(table).into()),
+            ("colocationid", table.sets().start.into()),
+            ("repmodel", model.into()),
+        ])
+    })
+}
+
+pub(in crate::system) fn pg_dist_shard(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    shards(catalog).try_for_each(|shard| {
+        // Citus shows hashes as signed numbers of 32 bits.
+        let hash = |bits: u32| (i64::from(bits) << 16) + i64::from(i32::MIN);
+        let bits = shard.table.sharding().map(|sharding| sharding.bits_of_shard(shard.index()));
+        let min = bits.as_ref().map(|bits| hash(bits.start).to_string());
+        let max = bits.as_ref().map(|bits| (hash(bits.end) - 1).to_string());
+        rows.add(&[
+            ("logicalrelid", shard.table.oid.into()),
+            ("shardid", shard.id().into()),
+            ("shardminvalue", min.as_ref().into()),
+            ("shardmaxvalue", max.as_ref().into()),
+        ])
+    })
+}
+
+impl Cluster<'_> {
+    /// The rows of the relation of an OID in `LIVE`.
+    ///
+    /// # Errors
+    /// `54000` for a row that is too long.
+    pub fn rows(&self, oid: u32) -> Result<EncodedRows> {
+        let relation = relation(oid).expect("the binder found it");
+        let mut rows = Rows::of(relation);
+        match relation.table.name.as_str() {
+            "pg_dist_node" => self.pg_dist_node(&mut rows),
+            "pg_dist_placement" => self.pg_dist_placement(&mut rows),
+            "citus_tables" => self.citus_tables(&mut rows),
+            "citus_shards" => self.citus_shards(&mut rows),
+            "citus_shard_sizes" => self.citus_shard_sizes(&mut rows),
+            "citus_get_active_worker_nodes" => self.active_nodes(&mut rows),
+            "citus_check_cluster_node_health" => self.node_health(&mut rows),
+            "phantom_shards" => self.phantom_shards(&mut rows),
+            other => unreachable!("{other} is no live relation of Citus"),
+        }?;
+        Ok(rows.finish())
+    }
+
+    fn size_of(&self, shard: &Shard<'_>) -> i64 {
+        (self.size_bytes)(shard.table, shard.set).cast_signed()
+    }
+
+    fn leader(&self, shard: &Shard<'_>) -> Option<&ShownNode> {
+        let leader = self.leaders.get(&shard.set)?;
+        self.nodes.iter().find(|node| node.node == *leader)
+    }
+
+    /// The nodes that have a replica of a shard, its leader first.
+    fn replicas(&self, shard: &Shard<'_>) -> impl Iterator<Item = &ShownNode> {
+        let leader = self.leader(shard);
+        leader.into_iter().chain(self.nodes.iter().filter(move |node| Some(*node) != leader))
+    }
+
+    fn pg_dist_node(&self, rows: &mut Rows) -> Result<()> {
+        self.nodes.iter().try_for_each(|node| {
+            rows.add(&[
+                ("nodeid", node.node.into()),
+                ("groupid", node.node.into()),
+                ("nodename", (&node.host).into()),
+                ("nodeport", node.port.into()),
+                ("isactive", node.is_active.into()),
+            ])
+        })
+    }
+
+    fn pg_dist_placement(&self, rows: &mut Rows) -> Result<()> {
+        for shard in shards(self.catalog) {
+            for node in self.replicas(&shard) {
+                rows.add(&[
+                    ("placementid", (shard.id() * ID_FACTOR + i64::from(node.node)).into()),
+                    ("shardid", shard.id().into()),
+                    ("groupid", node.node.into()),
+                ])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn citus_tables(&self, rows: &mut Rows) -> Result<()> {
+        tables(self.catalog).try_for_each(|table| {
+            let size: i64 = table.sets().map(|set| self.size_of(&Shard { table, set })).sum();
+            let owner = self.catalog.role_by_oid(table.access.owner);
+            rows.add(&[
+                ("table_name", table.oid.into()),
+                ("citus_table_type", kind(table).into()),
+                ("distribution_column", column_name(table).unwrap_or("<none>").into()),
+                ("colocation_id", table.sets().start.into()),
+                ("table_size", size_pretty(size.into()).as_str().into()),
+                ("shard_count", table.sets().len().into()),
+                ("table_owner", owner.map(|role| &role.name).into()),
+            ])
+        })
+    }
+
+    fn citus_shards(&self, rows: &mut Rows) -> Result<()> {
+        for shard in shards(self.catalog) {
+            let (table, size) = (shard.table, self.size_of(&shard));
+            let mut name = quoted(&format!("{}_{}", table.name, shard.id()));
+            if table.schema != "public" {
+                name = format!("{}.{name}", quoted(&table.schema));
+            }
+            for node in self.replicas(&shard) {
+                rows.add(&[
+                    ("table_name", table.oid.into()),
+                    ("shardid", shard.id().into()),
+                    ("shard_name", (&name).into()),
+                    ("citus_table_type", kind(table).into()),
+                    ("colocation_id", table.sets().start.into()),
+                    ("nodename", (&node.host).into()),
+                    ("nodeport", node.port.into()),
+                    ("shard_size", size.into()),
+                ])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn citus_shard_sizes(&self, rows: &mut Rows) -> Result<()> {
+        shards(self.catalog).try_for_each(|shard| {
+            rows.add(&[("shard_id", shard.id().into()), ("size", self.size_of(&shard).into())])
+        })
+    }
+
+    fn active_nodes(&self, rows: &mut Rows) -> Result<()> {
+        self.nodes.iter().filter(|node| node.is_active).try_for_each(|node| {
+            rows.add(&[("node_name", (&node.host).into()), ("node_port", node.port.into())])
+        })
+    }
+
+    fn node_health(&self, rows: &mut Rows) -> Result<()> {
+        for from in self.nodes {
+            for to in self.nodes {
+                let result = (!from.linked.is_empty()).then(|| from.linked.contains(&to.node));
+                rows.add(&[
+                    ("from_nodename", (&from.host).into()),
+                    ("from_nodeport", from.port.into()),
+                    ("to_nodename", (&to.host).into()),
+                    ("to_nodeport", to.port.into()),
+                    ("result", result.into()),
+                ])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn phantom_shards(&self, rows: &mut Rows) -> Result<()> {
+        shards(self.catalog).try_for_each(|shard| {
+            rows.add(&[
+                ("table_name", shard.table.oid.into()),
+                ("shardid", shard.id().into()),
+                ("shard_index", shard.index().into()),
+                ("raft_group", (shard.set + 1).into()),
+                ("leader", self.leader(&shard).map(|node| &node.name).into()),
+                ("shard_size", self.size_of(&shard).into()),
+            ])
+        })
+    }
+}

@@ -1,0 +1,28 @@
+//! Schema changes that are written as a call of a function, such as `create_distributed_table`.
+
+use phantom_sql::schema::Step;
+use phantom_types::{Batch, Datum, TypeId};
+
+use crate::pg::activity::Activity;
+use crate::pg::session::PgSession;
+
+impl PgSession {
+    /// Sets the steps of the running schema change, which depend on the values of its arguments.
+    pub fn replace_steps(&mut self, new: &[Step]) {
+        if let Some(steps) = &mut self.steps {
+            steps.left = new.iter().cloned().collect();
+        }
+    }
+
+    /// Returns the one row of a call that has succeeded.
+    pub(super) fn return_void(&mut self, activity: &Activity) {
+        let mut row = Batch::with_types(&[TypeId::VOID]);
+        row.push_row(&[Datum::text("")]);
+        match activity {
+            Activity::Running { statement, .. } => self.data_rows(&row, &[], statement),
+            Activity::Executing(fetch) => self.rest_of(&fetch.portal).put_first(row),
+            Activity::Keeping { portal, .. } => self.rest_of(portal).put_first(row),
+            other => unreachable!("{other:?} runs no call"),
+        }
+    }
+}

@@ -1,0 +1,44 @@
+"""The descriptors of a table whose distribution changes."""
+
+from dataclasses import replace
+
+import cbor2
+
+from phantomdb.catalog import changes
+from phantomdb.catalog.descriptors import Column, Index, Reference, Sharding, Table
+from phantomdb.catalog.distribution.tables import Colocation, ShardRequest
+
+COLUMNS = (
+    Column("k", 23, -1, not_null=True),
+    Column("v", 23, -1, not_null=False, missing=bytes(4)),
+)
+INDEX = Index(102, 103, "t_v", ((2, 0),), is_unique=True, is_constraint=False)
+TABLE = Table(100, 5, 101, 1, "public", "t", COLUMNS, (1,), "t_pkey", indexes=(INDEX,))
+
+
+def change(table, own, target):
+    return changes.decode(
+        cbor2.dumps([["distribute", [own], target], [table.encode()], [], [], None])
+    )
+
+
+def test_old_rows_stay_readable_under_their_old_distribution():
+    old = replace(TABLE, distribution=Sharding(1, 2, 4))
+    wanted = change(old, [1, "rows"], [8, 23, "none", [[2, 4, 23]]])
+    assert wanted.target == ShardRequest(8, 23, "none", (Colocation(2, 4, 23),))
+    assert wanted.numbers_wanted == 3
+    objects = replace(wanted, first_set=6).decide([200, 201, 202]).objects
+    hidden, new = objects[200], objects[100]
+    assert (hidden.name, hidden.storage_id, hidden.columns) == ("rows", 101, COLUMNS)
+    assert (hidden.distribution, hidden.indexes) == (Sharding(1, 2, 4), ())
+    assert (new.version, new.storage_id, new.indexes[0].storage_id) == (6, 201, 202)
+    assert (new.distribution, new.columns[1].missing) == (Sharding(1, 6, 8), None)
+    assert Table.decode(new.encode()) == new
+
+
+def test_a_reference_table_only_gets_a_mark():
+    marked = change(TABLE, [0, None], "reference").decide([]).objects
+    assert marked == {100: replace(TABLE, version=6, distribution=Reference())}
+    assert Table.decode(marked[100].encode()) == marked[100]
+    local = change(marked[100], [0, None], "local").decide([]).objects
+    assert local == {100: replace(TABLE, version=7)}

@@ -1,0 +1,65 @@
+"""Where shard leaders belong, and when they move."""
+
+from collections import Counter
+
+import pytest
+
+from phantomdb.consensus import elections
+from phantomdb.sharding.leaders import CALM_S, SETTLE_S, Backoff, Candidate, plan, preferred_leader
+
+GROUPS = range(3, 123)
+
+
+def members(count=3, *, ineligible=(), lagging=()):
+    return [Candidate(n, n not in ineligible, n not in lagging) for n in range(1, count + 1)]
+
+
+@pytest.mark.parametrize(("count", "away"), [(1, ()), (3, ()), (3, (2,)), (5, ()), (5, (1,))])
+def test_eligible_members_lead_equal_shares(count, away):
+    leaders = Counter(preferred_leader(it, members(count, ineligible=away)) for it in GROUPS)
+    share = len(GROUPS) // (count - len(away))
+    assert leaders == {n: share for n in range(1, count + 1) if n not in away}
+
+
+def test_only_the_groups_of_a_lost_member_move():
+    for group in GROUPS:
+        before = preferred_leader(group, members(5))
+        assert (preferred_leader(group, members(5, ineligible=[4])) == before) == (before != 4)
+
+
+@pytest.mark.parametrize("away", [(), (1,), (2,), (3,)])
+def test_the_first_campaigner_is_the_preferred_leader(away):
+    def first(group):
+        alive = [n for n in (1, 2, 3) if n not in away]
+        return min(alive, key=lambda n: elections.plan([group], n, [1, 2, 3], float)[0].delay_s)
+
+    assert first(1) == first(2)
+    assert all(first(it) == preferred_leader(it, members(ineligible=away)) for it in GROUPS)
+
+
+def test_a_node_gives_up_what_others_should_lead():
+    assert plan([1, 2, 3, 4, 5, 7], 1, members(), primary=1) == {2: [4, 7], 3: [5]}
+    assert plan([2, 3], 1, members(), primary=3) == {3: [2]}
+    assert plan([2], 1, members(), primary=0) == {}
+    assert plan([2], 1, members(ineligible=[3]), primary=3) == {}
+    assert plan([3, 4], 1, members(ineligible=[1, 2, 3]), primary=1) == {}
+
+
+def test_lag_delays_a_move_and_causes_none():
+    assert plan([3, 4, 5], 1, members(lagging=[1, 2]), primary=1) == {3: [5]}
+
+
+def test_a_move_must_stay_due_for_a_while():
+    backoff = Backoff()
+    assert backoff.admit([2], 0) == []
+    assert backoff.admit([], 1) == []
+    assert backoff.admit([2], SETTLE_S) == []
+    assert backoff.admit([2, 3], 2 * SETTLE_S) == [2]
+
+
+def test_groups_that_keep_coming_back_move_ever_more_rarely():
+    backoff = Backoff()
+    moves = [now for now in range(100) if backoff.admit([2], now)]
+    assert moves == [2, 7, 16, 33, 66]
+    later = int(200 + CALM_S)
+    assert next(now for now in range(later, 2 * later) if backoff.admit([2], now)) <= later + 2
