@@ -2,7 +2,7 @@
 
 import json
 import sys
-from collections import deque
+from collections import Counter, deque
 from contextlib import suppress
 from dataclasses import asdict
 
@@ -128,10 +128,19 @@ def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> 
             # A group is named once; its other replicas stand below it.
             (*((group.id, group.leader, group.term) if at == 0 else ("", "", "")), *replica)
             for group in cluster.groups
+            if group.id < view.FIRST_SHARD_GROUP
             for at, replica in enumerate((r.node, r.applied, r.lag) for r in group.replicas)
         ],
     )
     output.say("")
+    if shards := cluster.shard_groups:
+        led = Counter(group.leader for group in shards)
+        names = [member.name for member in cluster.members]
+        output.table(
+            ("member", "shard groups led", "largest lag"),
+            [(name, f"{led[name]} of {len(shards)}", cluster.lag(name)) for name in names],
+        )
+        output.say("")
     for notice in cluster.notices():
         output.say(notice)
     if cluster.network:

@@ -14,6 +14,8 @@ from phantomdb.base.world import Address
 
 #: The most that is read of a response. A thousand groups need a tenth of this.
 ANSWER_BYTES_MAX = 4 << 20
+#: Groups 1 and 2 hold the system rows and the local tables.
+FIRST_SHARD_GROUP = 3
 
 
 class Unreachable(PhantomError, sqlstate="08001"):
@@ -103,6 +105,11 @@ class ClusterView:
     def primary(self) -> Member | None:
         """The member that leads the system group, if one does."""
         return next((member for member in self.members if member.role == "leader"), None)
+
+    @property
+    def shard_groups(self) -> list[Group]:
+        """The groups that hold shards: all but the first two."""
+        return [group for group in self.groups if group.id >= FIRST_SHARD_GROUP]
 
     def problems(self) -> list[str]:
         """Return what keeps the cluster from being healthy, in sentences."""

@@ -29,6 +29,7 @@ from phantomdb.node.housekeeping import Housekeeper
 from phantomdb.node.logs.disks import DiskLog
 from phantomdb.node.stopping import Stopping
 from phantomdb.session.decisions import Decisions
+from phantomdb.sharding import leaders
 from phantomdb.sharding.groups import ShardGroups
 from phantomdb.sharding.leaders import Candidate, LeaderBalancer
 from phantomdb.wire.messages import NodeReport
@@ -78,7 +79,7 @@ class Parts:
         self.switcher = Switcher(node, roster, self.configured)
         self.event_history = EventHistory(node, roster)
         self._shard_groups = ShardGroups(node, self._candidates)
-        stopping.transfer_target = self.switcher.transfer_target
+        stopping.transfer_targets = self._transfer_targets
         self._elections = ElectionController(
             world,
             node.id,
@@ -148,6 +149,12 @@ class Parts:
         while True:
             await self._shard_groups.wait_for_allocation()
             await add()
+
+    def _transfer_targets(self, groups: list[int]) -> dict[int, int]:
+        """Send the shard groups of a stopping node where they belong, so that they move once."""
+        moves = leaders.plan(groups, self.node.id, self._candidates(), primary=0)
+        preferred = {group: target for target, moved in moves.items() for group in moved}
+        return dict.fromkeys(groups, self.switcher.transfer_target()) | preferred
 
     def _candidates(self) -> list[Candidate]:
         most = self.configured.known.lag_bytes_max

@@ -32,6 +32,9 @@ CLOSE_S = 1.0
 #: A load balancer counts as present if it has checked this recently.
 WATCHED_S = 10.0
 
+#: Gives each of some groups the member that should lead it next, or 0 for any.
+Targets = Callable[[list[int]], dict[int, int]]
+
 
 class Stopping:
     """The state and steps of a graceful shutdown."""
@@ -41,8 +44,7 @@ class Stopping:
         self._notice_s = limits.notice_s
         #: The count of successful health checks, and when it last grew.
         self._invitations, self._invited_at = 0, -math.inf
-        #: Returns the member that should get this node's groups, or 0 for any.
-        self.transfer_target: Callable[[], int] = lambda: 0
+        self.transfer_targets: Targets = lambda groups: dict.fromkeys(groups, 0)
         #: Set once the shutdown has begun.
         self.begun = trio.Event()
         #: Set once the client listeners are closed and the last session has ended.
@@ -83,10 +85,10 @@ class Stopping:
             nursery.start_soon(_cancel_on, skip, nursery.cancel_scope)
             if node is not None and notice_s:
                 with trio.move_on_after(notice_s):
-                    await _keep_handing_over(node, self.transfer_target)
+                    await _keep_handing_over(node, self.transfer_targets)
             reactor.drain(self._grace_s)
             if node is not None and links is not None:
-                await _stop_in_order(node, links, self.clients_gone, self.transfer_target)
+                await _stop_in_order(node, links, self.clients_gone, self.transfer_targets)
             nursery.cancel_scope.cancel()
 
 
@@ -96,14 +98,14 @@ async def _cancel_on(skip: Callable[[], Awaitable[None]], scope: trio.CancelScop
 
 
 async def _stop_in_order(
-    node: Node, links: Links, clients_gone: trio.Event, target: Callable[[], int]
+    node: Node, links: Links, clients_gone: trio.Event, targets: Targets
 ) -> None:
     """Transfer leaderships, finish requests and close links. Safe to cancel at any point."""
     with trio.move_on_after(HAND_OVER_S):
-        await _hand_over(node, target)
+        await _hand_over(node, targets)
     async with trio.open_nursery() as nursery:
         # A leadership may return to this node if no other can hold it.
-        nursery.start_soon(_keep_handing_over, node, target)
+        nursery.start_soon(_keep_handing_over, node, targets)
         await clients_gone.wait()
         while await _serves(node):
             await trio.sleep(LOOK_AGAIN_S)
@@ -118,20 +120,21 @@ async def _serves(node: Node) -> bool:
     return node.stats()["requests"] > 0
 
 
-async def _leave_all(node: Node, target: int) -> bool:
+async def _leave_all(node: Node, targets: Targets) -> bool:
     """Start transferring every group that this node leads. Return whether any had a target."""
     await node.look()
-    return any([await node.leave(it, target) or await node.leave(it) for it in node.led()])
+    moves = targets(node.led()).items()
+    return any([await node.leave(it, target) or await node.leave(it) for it, target in moves])
 
 
-async def _hand_over(node: Node, target: Callable[[], int]) -> None:
+async def _hand_over(node: Node, targets: Targets) -> None:
     """Return once this node leadership transfer is complete."""
-    while await _leave_all(node, target()):
+    while await _leave_all(node, targets):
         await trio.sleep(LOOK_AGAIN_S)
     logger.info("leadership transfer is complete")
 
 
-async def _keep_handing_over(node: Node, target: Callable[[], int]) -> None:
+async def _keep_handing_over(node: Node, targets: Targets) -> None:
     while True:
-        await _leave_all(node, target())
+        await _leave_all(node, targets)
         await trio.sleep(LOOK_AGAIN_S)

@@ -6,7 +6,7 @@ import click
 
 from phantomdb.cli.operate.remote import Remote, remote
 from phantomdb.client.admin import Absent
-from phantomdb.client.view import ClusterView, Member
+from phantomdb.client.view import FIRST_SHARD_GROUP, ClusterView, Member
 
 _COLUMNS = ("name", "role", "state", "version", "api_url", "leads", "lag", "lag_ms")
 
@@ -21,7 +21,9 @@ def node() -> None:
 def list_(api: Remote) -> None:
     """List the members with their versions, the groups they lead, and their lag."""
     cluster = api.cluster()
-    api.show(_COLUMNS, [_row(member, cluster) for member in cluster.members])
+    api.show(
+        _COLUMNS, [_row(member, cluster, is_brief=not api.as_json) for member in cluster.members]
+    )
 
 
 @node.command(epilog="Example: phantomdb node show n1")
@@ -41,5 +43,10 @@ def show(api: Remote, *, name: str) -> None:
         )
 
 
-def _row(member: Member, cluster: ClusterView) -> dict[str, object]:
-    return asdict(member) | {"leads": [it.id for it in cluster.groups if it.leader == member.name]}
+def _row(member: Member, cluster: ClusterView, *, is_brief: bool = False) -> dict[str, object]:
+    led = [it.id for it in cluster.groups if it.leader == member.name]
+    first = [group for group in led if group < FIRST_SHARD_GROUP]
+    if is_brief and first != led:
+        shards = f"shard groups: {len(led) - len(first)}"
+        return asdict(member) | {"leads": ", ".join([*map(str, first), shards])}
+    return asdict(member) | {"leads": led}

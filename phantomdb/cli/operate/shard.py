@@ -31,6 +31,10 @@ def list_(api: Remote, *, table: str | None) -> None:
     if api.as_json:
         api.show((), rows)
     elif rows:
-        api.show(_COLUMNS, [row | {"replicas": ", ".join(row["replicas"])} for row in rows])
+        # As text, an id gets no thousands separators.
+        shown = [
+            it | {"shard": str(it["shard"]), "replicas": ", ".join(it["replicas"])} for it in rows
+        ]
+        api.show(_COLUMNS, shown)
     else:
         api.output.say("No table is distributed. Use SELECT create_distributed_table(...).")
