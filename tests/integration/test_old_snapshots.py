@@ -180,3 +180,10 @@ def test_a_new_child_is_a_conflict_for_a_serializable_transaction_that_saw_none(
     a.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM child")
     b.execute("INSERT INTO child VALUES (1)")
     assert result(a, "DELETE FROM t WHERE k = 1") == "40001"
+
+
+def test_a_parent_in_an_index_newer_than_the_snapshot_is_a_conflict(pair: Pair) -> None:
+    a, b = pair
+    take_snapshot(a)
+    b.execute("ALTER TABLE t ADD UNIQUE (v); CREATE TABLE child (v int REFERENCES t (v))")
+    assert result(a, "INSERT INTO child SELECT v FROM t") == "40001"

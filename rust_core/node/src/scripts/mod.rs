@@ -111,6 +111,15 @@ pub(crate) fn table() -> Table {
     }
 }
 
+/// The version in which the table has no primary key.
+const KEYLESS: u32 = 99;
+
+/// A version of the table.
+fn table_of(version: u32) -> Table {
+    let primary_key = if version == KEYLESS { Vec::new() } else { table().primary_key };
+    Table { version, primary_key, ..table() }
+}
+
 fn eval() -> EvalContext {
     EvalContext {
         transaction_time: 0,
@@ -125,7 +134,7 @@ fn eval() -> EvalContext {
 
 /// A statement, bound to a version of the table.
 fn bound(text: &str, version: u32) -> Arc<Planned> {
-    let table = Table { version, ..table() };
+    let table = table_of(version);
     let catalog = CatalogSnapshot::default().with(1, vec![(table.oid, Some(table))]);
     let (settings, eval) = (Settings::new("postgres"), eval());
     let context =

@@ -29,6 +29,7 @@
 //! catalog R [error]                       the barrier for R's catalog has ended
 //! schema VERSION                          the table's schema key says so
 //! descriptor VERSION                      the newest applied descriptor; 0 is none
+//! keyless                                 the table loses its primary key; statements need of=99
 //! intents BYTES                           what a transaction writes beyond goes into its group at once
 //! room BYTES                              all that statements may hold
 //! hold                                    prints what is held, and how many requests there are
@@ -49,7 +50,7 @@ use phantom_sql::catalog::Table;
 use phantom_types::{Account, QueryMemory};
 use phantom_vfs::SimFs;
 
-use super::{Scene, named, number, table};
+use super::{KEYLESS, Scene, named, number, table, table_of};
 use crate::catalog::Catalog;
 use crate::core::RecordWatcher;
 use crate::leader::work::{Grant, Held, Kept, Origin, Reply};
@@ -152,6 +153,11 @@ impl Scene for LeaderScene {
             "schema" => {
                 let version = number(words, 1) as u32;
                 self.catalog.show_schema(table().oid, version);
+            }
+            "keyless" => {
+                self.catalog_version += 1;
+                self.catalog.show(self.catalog_version, table().oid, Some(table_of(KEYLESS)));
+                self.catalog.show_schema(table().oid, KEYLESS);
             }
             "descriptor" => {
                 let version = number(words, 1) as u32;

@@ -27,7 +27,9 @@ use crate::execute::foreign::{
 use crate::execute::memory::Reservation;
 use crate::execute::op::{Operator, Progress, StepContext, Writer};
 use crate::execute::scalar::{NoColumns, Scope};
-use crate::execute::{LockedRow, RowSource, RowWrite, Seen, check_row, duplicate_key, updated_key};
+use crate::execute::{
+    LockedRow, RowSource, RowWrite, Seen, check_row, concurrent_update, duplicate_key, updated_key,
+};
 use due::{All, Due};
 use written::Rows;
 
@@ -491,6 +493,12 @@ impl References {
                 match rows.entries.holder(at, Some(&entry), cx.storage)? {
                     Some(Holder::Own) => return Ok(true),
                     Some(Holder::Stored(_)) => true,
+                    // An index that is newer than the snapshot has no entries in it.
+                    None if !cx.storage.is_as_new_as(parent)?
+                        && rows.entries.holder(at, Some(&entry), cx.newest())?.is_some() =>
+                    {
+                        return Err(concurrent_update());
+                    }
                     None => false,
                 }
             }
