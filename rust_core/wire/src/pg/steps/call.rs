@@ -19,7 +19,10 @@ impl PgSession {
         let mut row = Batch::with_types(&[TypeId::VOID]);
         row.push_row(&[Datum::text("")]);
         match activity {
-            Activity::Running { statement, .. } => self.data_rows(&row, &[], statement),
+            Activity::Running { statement, .. } => {
+                let written = self.data_rows(&row, 0..1, &[], statement);
+                written.expect("every encoding holds an empty value");
+            }
             Activity::Executing(fetch) => self.rest_of(&fetch.portal).put_first(row),
             Activity::Keeping { portal, .. } => self.rest_of(portal).put_first(row),
             other => unreachable!("{other:?} runs no call"),
