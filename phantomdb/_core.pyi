@@ -161,6 +161,18 @@ class Reactor:
     def run(self, token: int, text: str) -> None:
         """Run a statement as the first role, in a session of its own."""
 
+    def commit(self, number: int, commands: bytes) -> None:
+        """Carry out commands for a commit across shards: CBOR [[action, [group..]]..]."""
+
+    def lock_waits(self, token: int) -> None:
+        """Collect lock waits from all leaders.
+
+        Ends with [[group, request, transaction, pid, wants a table, [blocking pid..]]..].
+        """
+
+    def break_deadlock(self, token: int, group: int, txn: bytes, request: int) -> None:
+        """Fail a request with 40P01 if it still waits."""
+
     def temporary_schemas(self, token: int) -> None:
         """Ask for the schemas of temporary tables.
 

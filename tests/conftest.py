@@ -57,6 +57,20 @@ def node(shared_node: NodeProcess) -> Iterator[NodeProcess]:
 
 
 @pytest.fixture(scope="session")
+def sharding_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
+    """Run a cluster of one for tests that distribute tables: shard groups are never dropped."""
+    with running_cluster(tmp_path_factory.mktemp("one-sharded"), nodes=1) as cluster:
+        yield cluster.nodes[0]
+
+
+@pytest.fixture(scope="session")
+def sharding_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Run three nodes for tests that distribute tables."""
+    with running_cluster(tmp_path_factory.mktemp("three-sharded"), nodes=3) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Run three nodes for all tests that do them no harm."""
     with running_cluster(tmp_path_factory.mktemp("three"), nodes=3) as cluster:

@@ -104,6 +104,32 @@ class TablesLeft:
 
 
 @dataclass(frozen=True, slots=True)
+class CommitReplies:
+    """Participants of a commit across shards have replied, or its recovery begins.
+
+    `replies` are pairs of a group and the kind of its reply.
+    """
+
+    number: int
+    origin: str
+    is_strict: bool
+    participants: list[int] = field(hash=False)
+    replies: list[tuple[int, str]] = field(hash=False)
+
+
+@dataclass(frozen=True, slots=True)
+class CommitExpired:
+    """A commit across shards has been open for too long, and is left to recovery."""
+
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
+class LongLockWait:
+    """A request has waited for a lock long enough to suspect a deadlock across shards."""
+
+
+@dataclass(frozen=True, slots=True)
 class SupportWithdrawn:
     """A peer has not asked in time, and this node counts on it no more."""
 
@@ -270,6 +296,9 @@ Event = (
     | SlowStatementsLeftOut
     | ShardsAllocated
     | TablesLeft
+    | CommitReplies
+    | CommitExpired
+    | LongLockWait
     | SupportWithdrawn
     | LeaderLost
     | NetworkChanged
@@ -323,6 +352,12 @@ _PLAIN: dict[str, type[Event | Reply]] = {
 def _of_core(encoded: bytes) -> Event:
     kind, *fields = cbor2.loads(encoded)
     match kind:
+        case "commit":
+            return CommitReplies(*fields)
+        case "commit_expired":
+            return CommitExpired(*fields)
+        case "long_lock_wait":
+            return LongLockWait()
         case "became_leader":
             return BecameLeader(*fields)
         case "lost_leadership":

@@ -22,7 +22,7 @@ from phantomdb.core.distributions import Distributions
 from phantomdb.core.reactor import Reactor
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.core.security import KnownRole
-from phantomdb.core.status import GroupStatus, decode_status
+from phantomdb.core.status import GroupStatus, LockWait, decode_status
 
 
 def claim(directory: str, fresh: bytes) -> bytes:
@@ -236,6 +236,28 @@ class Node:
         """Return what this node knows of a role that somebody from there wants to be."""
         found = await self._reactor.ask(lambda token: self._core.role(token, name, whence))
         return KnownRole(*cast("list[Any]", found))
+
+    # Transactions across shards.
+
+    def command_commit(self, number: int, commands: Sequence[tuple[str, Sequence[int]]]) -> None:
+        """Answer `CommitReplies` with actions, each for some participants."""
+        self._core.commit(number, cbor2.dumps([(str(it), groups) for it, groups in commands]))
+
+    async def lock_waits(self) -> list[LockWait]:
+        """Return the requests that wait for locks, from all groups that have a leader."""
+        found = cast("list[list[Any]]", await self._reactor.ask(self._core.lock_waits))
+        return [
+            LockWait(group, request, transaction, pid, wants_table, frozenset(blockers))
+            for group, request, transaction, pid, wants_table, blockers in found
+        ]
+
+    async def break_deadlock(self, wait: LockWait) -> None:
+        """Fail a request with 40P01 if it still waits."""
+        await self._reactor.ask(
+            lambda token: self._core.break_deadlock(
+                token, wait.group, wait.transaction, wait.request
+            )
+        )
 
     # Sessions.
 

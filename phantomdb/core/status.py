@@ -40,6 +40,23 @@ class GroupStatus:
     position: int = 0
 
 
+@dataclass(frozen=True, slots=True)
+class LockWait:
+    """A request that waits for locks of other sessions."""
+
+    group: int
+    #: Its number at the group's leader.
+    request: int
+    #: The id of its transaction; younger ones have greater ids.
+    transaction: bytes
+    #: The pid of its session.
+    pid: int
+    #: Whether it waits to change or lock a whole table.
+    wants_table: bool
+    #: The pids of the sessions that it waits for.
+    blockers: frozenset[int]
+
+
 def decode_status(encoded: bytes) -> list[GroupStatus]:
     """Read what the core says of all of its groups."""
     return [

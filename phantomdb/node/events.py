@@ -19,6 +19,8 @@ from phantomdb.core.events import (
     BecameLeader,
     ClientsGone,
     ClockChanged,
+    CommitExpired,
+    CommitReplies,
     ControlReceived,
     DiskChanged,
     Distrusted,
@@ -30,6 +32,7 @@ from phantomdb.core.events import (
     LeaderLost,
     LinkDown,
     LinkUp,
+    LongLockWait,
     LostLeadership,
     MemberTooFarBehind,
     NetworkChanged,
@@ -49,6 +52,7 @@ from phantomdb.node.stopping import Stopping
 from phantomdb.serve.admin.dispatch import AdminApi
 from phantomdb.session.decisions import Decisions
 from phantomdb.sharding.groups import ShardGroups
+from phantomdb.transactions.service import TransactionService
 
 logger = logging.getLogger(__name__)
 
@@ -101,8 +105,10 @@ class Events:
         roster: Roster,
         event_history: EventHistory,
         shard_groups: ShardGroups,
+        transactions: TransactionService,
     ) -> None:
         self._shard_groups = shard_groups
+        self._transactions = transactions
         self._roster = roster
         self._event_history = event_history
         self._listeners = listeners
@@ -120,6 +126,8 @@ class Events:
         match event:
             case SessionWants():
                 self._decisions.wanted(event)
+            case CommitReplies() | CommitExpired() | LongLockWait():
+                self._transactions.take(event)
             case LinkUp():
                 self._links.came(event)
                 self._roster.linked(event.peer)

@@ -32,6 +32,7 @@ from phantomdb.session.decisions import Decisions
 from phantomdb.sharding import leaders
 from phantomdb.sharding.groups import ShardGroups
 from phantomdb.sharding.leaders import Candidate, LeaderBalancer
+from phantomdb.transactions.service import TransactionService
 from phantomdb.wire.messages import NodeReport
 
 #: Between two looks whether every group has a leader, in seconds.
@@ -64,6 +65,7 @@ class Parts:
         self._disk_log = DiskLog(disks)
         self._reports = Reports(node, disks)
         self._orphaned_schemas = OrphanedSchemas(node, lambda: self.links.connected)
+        self._transactions = TransactionService(node)
         first = NodeReport(
             "starting",
             software,
@@ -112,11 +114,13 @@ class Parts:
             roster=self.roster,
             event_history=self.event_history,
             shard_groups=self._shard_groups,
+            transactions=self._transactions,
         )
 
     async def start(self, nursery: trio.Nursery) -> None:
         """Start them all; returns once statements can be answered, with the cluster's settings."""
         nursery.start_soon(self._elections.run)
+        nursery.start_soon(self._transactions.run)
         for number in sorted(self.node.members.keys() - {self.node.id}):
             nursery.start_soon(self.links.keep, number)
         while not all(group.leader for group in self.node.status()[:ROWS_GROUP]):

@@ -39,6 +39,8 @@ _GAUGES = {
     "requests": "Unfinished requests in the groups that this node leads.",
     "sessions": "Open client sessions.",
     "open_intents": "Uncommitted entries of large transactions. They delay garbage collection.",
+    "prepared_parts": "Unresolved parts of commits across shards. Each holds its locks.",
+    "commit_outcomes": "Outcomes of commits across shards, kept until all shards know them.",
     "flows": "Unfinished statements that this node has sent to leaders.",
     "catalog_version": "Log index of the newest catalog change applied on this node.",
 }
@@ -50,6 +52,8 @@ _COUNTERS = {
     "table_bytes_written": "Bytes written by flushes and compactions.",
     "stalls": "Writes that waited for a flush or compaction.",
     "statement_repeats": "Statements restarted because a row had changed.",
+    "commit_recoveries": "Commits across shards that this node took over from their coordinator.",
+    "shard_deadlocks": "Deadlocks across shards that were broken at a leader on this node.",
     "sql_memory_refused": "Allocations refused with 53200 because --sql-memory was used up.",
     "statements": "Statements run for this node's sessions.",
     "slow_statements": "Statements that took at least --slow-statement-ms.",
@@ -86,6 +90,11 @@ _LABELLED = {
         ),
         "cause",
         "elections_by_",
+    ),
+    "commits": (
+        "Commits of this node's sessions that wrote, by path: one_group or several_groups.",
+        "path",
+        "commits_by_",
     ),
     "transactions": (
         "Finished transactions, by commit or rollback. An autocommit statement counts as one.",

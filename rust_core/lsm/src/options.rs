@@ -12,9 +12,9 @@ pub struct Keyspace(pub u16);
 impl Keyspace {
     /// Versions of rows; versioned, fed by streams.
     pub const DATA: Self = Self(1);
-    /// Intents.
-    pub const INTENTS: Self = Self(2);
-    /// Transaction records.
+    /// Prepared parts and outcomes of commits across groups.
+    pub const PREPARED: Self = Self(2);
+    /// The records of intents.
     pub const TRANSACTIONS: Self = Self(3);
     /// What a group knows of itself.
     pub const APPLIED: Self = Self(4);
@@ -95,7 +95,7 @@ impl EngineOptions {
             database,
             keyspaces: vec![
                 stream(Keyspace::DATA, true),
-                stream(Keyspace::INTENTS, false),
+                stream(Keyspace::PREPARED, false),
                 stream(Keyspace::TRANSACTIONS, false),
                 stream(Keyspace::APPLIED, false),
             ],

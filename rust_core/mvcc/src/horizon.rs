@@ -12,13 +12,16 @@
 //! the horizon, where nothing was written for long; such reads hold back the collection of their group by
 //! themselves.
 //!
+//! A part that is prepared for a commit across groups breaks that order: it commits later, at a timestamp at or
+//! above its vote. Collection stays below the votes, and such a replica is not read without its leader.
+//!
 //! What large transactions have written is known here too (`intents`): a read begins with the versions
 //! that it does not see, and the horizon leaves what lies below those.
 
 use std::collections::VecDeque;
 
 use phantom_base::sync::{Arc, Mutex};
-use phantom_base::{GroupId, Map, Timestamp, mutant};
+use phantom_base::{GroupId, Map, Set, Timestamp, mutant};
 use phantom_lsm::Sight;
 
 use crate::intents::{Fate, Records};
@@ -35,6 +38,8 @@ struct State {
     records: Map<GroupId, Records>,
     /// The newest versions of groups that are in storage here.
     applied: Map<GroupId, Timestamp>,
+    /// The votes of the prepared parts that are in storage here.
+    prepared: Set<(GroupId, Timestamp)>,
 }
 
 impl State {
@@ -50,6 +55,12 @@ impl State {
     fn oldest(&self, group: GroupId) -> Timestamp {
         let behind = self.behind.get(&group).and_then(|reads| reads.keys().next());
         behind.map_or(self.horizon, |at| self.horizon.min(*at))
+    }
+
+    /// The oldest vote of a group's prepared parts.
+    fn oldest_vote(&self, group: GroupId) -> Option<Timestamp> {
+        let mut votes = self.prepared.range((group, Timestamp::MIN)..=(group, Timestamp::MAX));
+        votes.next().map(|(_, vote)| *vote)
     }
 
     /// What a read of a group sees whose transaction has written `own`, sorted.
@@ -82,6 +93,35 @@ impl Horizon {
         }
         let sight = state.sight(group, at, own);
         Some(Reading { horizon: Arc::clone(self), at, behind: None, sight })
+    }
+
+    /// The same on a replica that has applied everything that a fence at `at` has waited for. Intents below `at`
+    /// may be in the engine before their record is known here, so it sees nothing above the newest applied version.
+    pub fn read_replica(
+        self: &Arc<Self>,
+        group: GroupId,
+        at: Timestamp,
+        own: &Arc<[u64]>,
+    ) -> Option<Reading> {
+        let applied = self.newest_applied(group).unwrap_or_default();
+        let mut reading = self.read(group, at, own)?;
+        reading.sight.at = at.min(applied).0;
+        Some(reading)
+    }
+
+    /// Notes that a part with this vote is prepared, or is no longer.
+    pub fn set_prepared(&self, group: GroupId, vote: Timestamp, is_prepared: bool) {
+        let prepared = &mut self.0.lock().prepared;
+        if is_prepared {
+            prepared.insert((group, vote));
+        } else {
+            prepared.remove(&(group, vote));
+        }
+    }
+
+    /// Whether a group has prepared parts, whose commits may already be acknowledged.
+    pub fn has_prepared(&self, group: GroupId) -> bool {
+        self.0.lock().oldest_vote(group).is_some()
     }
 
     /// Begins a read of a group at the newest version that was applied of it a moment ago (`newest_applied`):
@@ -121,6 +161,13 @@ impl Horizon {
         self.0.lock().records.get(&group).map_or_else(Arc::default, Records::aborted)
     }
 
+    /// Forgets aborted intents whose versions are all gone from this node.
+    pub fn forget_aborted(&self, group: GroupId, at: Timestamp) {
+        if let Some(records) = self.0.lock().records.get_mut(&group) {
+            records.forget_aborted(at);
+        }
+    }
+
     /// Committed intents of a group whose records may go, each told once.
     pub fn take_settled(&self, group: GroupId) -> Vec<Timestamp> {
         self.0.lock().records.get_mut(&group).map_or_else(Vec::new, Records::take_settled)
@@ -128,8 +175,7 @@ impl Horizon {
 
     /// Notes the newest version of a group that is in storage; what has become of intents up to there is known.
     pub fn applied(&self, group: GroupId, newest: Timestamp) {
-        let before = self.0.lock().applied.insert(group, newest);
-        assert!(before.is_none_or(|it| it <= newest), "{group}: {newest:?} after {before:?}");
+        self.0.lock().applied.entry(group).and_modify(|it| *it = newest.max(*it)).or_insert(newest);
     }
 
     /// How far up the versions of a group may be collected. What is yet to be applied has later timestamps,
@@ -137,6 +183,7 @@ impl Horizon {
     pub fn collectable(&self, group: GroupId) -> Timestamp {
         let state = self.0.lock();
         let below = state.applied.get(&group).copied().unwrap_or_default().min(state.oldest(group));
+        let below = state.oldest_vote(group).map_or(below, |vote| below.min(vote.previous()));
         state.records.get(&group).map_or(below, |records| records.collectable(below))
     }
 

@@ -6,7 +6,8 @@
 //! commit timestamp. Nothing is written twice.
 //!
 //! What has become of each timestamp is its *record*, a row beside the versions. One that is not known
-//! committed long ago: whoever forgets a record makes sure that no read is older.
+//! committed long ago, or has no versions left: a committed record is forgotten once no read is older, and an
+//! aborted one once compactions have removed its versions.
 //!
 //! ```text
 //! record   group u64 | timestamp u64      big endian
@@ -74,7 +75,7 @@ pub fn read_record(key: &[u8], value: &[u8]) -> Option<(GroupId, Timestamp, Fate
 }
 
 /// From when on reads see what a batch writes; `None` if it writes nothing that they see. An entry has one such
-/// timestamp, and a group's entries come in the order of theirs.
+/// timestamp. A group's entries come in the order of theirs, except for commits across groups.
 pub fn seen_from(ops: &[u8]) -> Option<Timestamp> {
     let ops = Ops::new(ops).map(|op| op.expect("a batch was checked before"));
     ops.filter(|op| op.kind == OpKind::Put || op.keyspace == Keyspace(DATA)).find_map(|op| {
@@ -177,6 +178,14 @@ impl Records {
             self.fates.remove(at);
         }
         self.settled.extend(settled);
+    }
+
+    /// Forgets aborted intents whose versions are all gone.
+    pub fn forget_aborted(&mut self, at: Timestamp) {
+        if self.aborted.remove(&at) {
+            self.fates.remove(&at);
+            self.unseen.take();
+        }
     }
 
     /// Committed intents whose records may go, each told once.

@@ -4,6 +4,7 @@
 //!   whose committed entries are applied here.
 //! - Above it stand `leader`, the work at one group that this node leads; `gateway`, the statements of
 //!   this node that leaders carry out; and `session`, its clients. Each knows those below it alone.
+//! - `span` runs statements over several groups, and `commit` commits transactions across them.
 //! - `core` moves them all. `catalog` is what this node has applied of tables. `health` is what balancers
 //!   are told.
 //! - `frame`, `link` and `columns` are the bytes between nodes; `runtime` is the threads, or, in a
@@ -42,9 +43,9 @@ pub const FEATURES: u64 = 1
     | TERMS
     | REMOVALS
     | SAVEPOINTS
-    | SHARDS
     | LSNS
-    | TABLE_LOCKS;
+    | TABLE_LOCKS
+    | SHARDS;
 
 /// The second of them.
 const SUMS: u64 = 2;
@@ -77,8 +78,10 @@ const SHARDS: u64 = 16_384;
 
 mod cache;
 mod catalog;
+mod cbor;
 pub mod claim;
 mod columns;
+pub mod commit;
 pub mod control;
 pub mod core;
 pub mod frame;
@@ -91,3 +94,4 @@ pub mod runtime;
 #[cfg(test)]
 mod scripts;
 pub mod session;
+pub mod span;

@@ -209,6 +209,18 @@ impl Reactor {
         self.say(Verb::Run(token, text));
     }
 
+    fn commit(&self, number: u64, commands: Vec<u8>) {
+        self.say(Verb::Commit(number, commands));
+    }
+
+    fn lock_waits(&self, token: u64) {
+        self.say(Verb::LockWaits(token));
+    }
+
+    fn break_deadlock(&self, token: u64, group: u64, txn: [u8; 16], request: u64) {
+        self.say(Verb::BreakDeadlock(token, GroupId(group), txn, request));
+    }
+
     fn temporary_schemas(&self, token: u64) {
         self.say(Verb::TemporarySchemas(token));
     }

@@ -126,6 +126,12 @@ pub enum Verb {
     DistributedTables(u64),
     /// Adds this node's replica of the next shard group; any other group is ignored.
     AddGroup(GroupId),
+    /// The coordinator's commands for a commit across groups: its number, and CBOR.
+    Commit(u64, Vec<u8>),
+    /// Collects the lock waits of all groups: a token.
+    LockWaits(u64),
+    /// Fails a waiting request with `40P01`: a token, its group, its transaction, its number.
+    BreakDeadlock(u64, GroupId, [u8; 16], u64),
     /// Begins elections.
     Campaign(Vec<GroupId>),
     /// Hands a leadership over: a token, the group, and to whom; `NONE` is anybody. Its end tells whether

@@ -22,6 +22,8 @@ use crate::key;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Garbage {
     pub rules: Vec<GcRule>,
+    /// Counts the changes of `rules`.
+    pub epoch: u64,
     pub unwanted: Unwanted,
     /// The same for another reason, with a timestamp of its own: what is kept for a time.
     pub expired: Unwanted,
@@ -215,7 +217,7 @@ mod tests {
     #[test]
     fn of_an_unwanted_span_all_goes_that_is_old_and_seen_by_every_read() {
         let judge = |key: &[u8], boundary| {
-            let unwanted = Unwanted::new(20, vec![(b"k".to_vec(), b"l".to_vec())]);
+            let unwanted = Unwanted::new(vec![((b"k".to_vec(), b"l".to_vec()), 20)]);
             let garbage = Garbage { unwanted, ..Garbage::default() };
             let mut filter = Filter::new(vec![boundary], true, garbage);
             [30, 20, 10].map(|ts| {
@@ -230,9 +232,9 @@ mod tests {
 
     #[test]
     fn what_has_expired_goes_by_a_timestamp_of_its_own() {
-        let span = |start: &[u8], end: &[u8]| vec![(start.to_vec(), end.to_vec())];
+        let span = |start: &[u8], end: &[u8], below| vec![((start.to_vec(), end.to_vec()), below)];
         let (unwanted, expired) =
-            (Unwanted::new(20, span(b"k", b"l")), Unwanted::new(10, span(b"e", b"f")));
+            (Unwanted::new(span(b"k", b"l", 20)), Unwanted::new(span(b"e", b"f", 10)));
         let garbage = Garbage { unwanted, expired, ..Garbage::default() };
         let mut filter = Filter::new(vec![99], true, garbage);
         let mut judge = |key: &[u8]| {

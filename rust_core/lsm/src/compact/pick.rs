@@ -85,7 +85,7 @@ pub(crate) fn pick(
         Some(alone(keyspace, level, table, true))
     });
     let by_garbage = idle().filter_map(|(keyspace, levels)| {
-        let Garbage { rules, unwanted, expired } = garbage(keyspace);
+        let Garbage { rules, unwanted, expired, .. } = garbage(keyspace);
         let of = |gone| dropped(levels, keyspace, oldest, gone);
         of(&unwanted)
             .or_else(|| of(&expired))

@@ -168,9 +168,9 @@ impl Inner {
             let cursor = MemCursor::new(memtable.clone(), keyspace);
             let sources = vec![Source::Mem(cursor)];
             // Older tables may hold what a delete hides, so nothing here is at the bottom.
-            let built =
+            let (built, epoch) =
                 self.write(keyspace, sources, boundaries.clone(), u64::MAX, |_| false, made)?;
-            change.add(self, keyspace, 0, &built)?;
+            change.add(self, keyspace, 0, &built, epoch)?;
         }
         self.sync_tables(made)?;
         Ok(change)
@@ -221,10 +221,11 @@ impl Inner {
         let is_bottom = |logical: &[u8]| !levels.is_below(to, logical);
         let boundaries = self.boundaries();
         let table_bytes = self.options.table_bytes;
-        let built = self.write(keyspace, sources, boundaries, table_bytes, is_bottom, made)?;
+        let (built, epoch) =
+            self.write(keyspace, sources, boundaries, table_bytes, is_bottom, made)?;
         self.sync_tables(made)?;
         let mut change = Change::default();
-        change.add(self, keyspace, to, &built)?;
+        change.add(self, keyspace, to, &built, epoch)?;
         for (_, _, table) in &change.added {
             table.verify(&self.cache)?;
         }
@@ -235,6 +236,7 @@ impl Inner {
         Source::Level(LevelCursor::new(tables.into(), self.cache.clone(), Access::Pass))
     }
 
+    /// Writes tables; also returns the epoch of the collection rules that it applied.
     fn write(
         &self,
         keyspace: usize,
@@ -243,9 +245,10 @@ impl Inner {
         table_bytes: u64,
         is_bottom: impl Fn(&[u8]) -> bool,
         made: &mut Vec<u64>,
-    ) -> Result<Vec<Built>> {
+    ) -> Result<(Vec<Built>, u64)> {
         let options = self.options.keyspaces[keyspace];
         let garbage = self.tree.lock().garbage.get(&keyspace).cloned().unwrap_or_default();
+        let epoch = garbage.epoch;
         let mut filter = Filter::new(boundaries, options.versioned, garbage);
         let mut merge = Merge::new(sources, Direction::Forward);
         merge.seek(None)?;
@@ -258,7 +261,7 @@ impl Inner {
             table_bytes,
         };
         let number = || self.next_file.fetch_add(1, Ordering::Relaxed);
-        write_tables(&mut merge, &mut filter, &output, is_bottom, number, made)
+        Ok((write_tables(&mut merge, &mut filter, &output, is_bottom, number, made)?, epoch))
     }
 
     /// D3: the names of new tables are durable before an edit names them.
@@ -314,10 +317,18 @@ impl Inner {
 }
 
 impl Change {
-    fn add(&mut self, inner: &Inner, keyspace: usize, level: usize, built: &[Built]) -> Result<()> {
+    fn add(
+        &mut self,
+        inner: &Inner,
+        keyspace: usize,
+        level: usize,
+        built: &[Built],
+        epoch: u64,
+    ) -> Result<()> {
         let id = inner.options.keyspaces[keyspace].id.0;
         for built in built {
-            let table = Table::open(&*inner.fs, &inner.tables_dir, built.file, built.size)?;
+            let mut table = Table::open(&*inner.fs, &inner.tables_dir, built.file, built.size)?;
+            table.epoch = epoch;
             assert_eq!(table.properties, built.properties, "a table reads as it was written");
             let placed = Placed { keyspace: id, level: level as u8, file: built.file };
             self.edit.added.push((placed, built.size));

@@ -161,18 +161,42 @@ impl Engine {
         let owned = |key: Option<&[u8]>| key.map(<[u8]>::to_vec);
         let (start, end) = (owned(span.start), owned(span.end));
         let mut tree = self.inner.tree.lock();
-        let rules = &mut tree.garbage.entry(keyspace).or_default().rules;
-        rules.retain(|rule| rule.start != start || rule.end != end);
-        rules.push(GcRule { start, end, below, void });
+        let garbage = tree.garbage.entry(keyspace).or_default();
+        garbage.rules.retain(|rule| rule.start != start || rule.end != end);
+        garbage.rules.push(GcRule { start, end, below, void });
+        garbage.epoch += 1;
         Ok(())
     }
 
-    /// Nobody wants versions at or below `below` in these spans, the newest of a key no more than others: rows
+    /// The epoch of a keyspace's collection rules: it rises with each `set_gc`.
+    pub fn gc_epoch(&self, k: Keyspace) -> Result<u64> {
+        let keyspace = self.inner.versioned(k)?;
+        Ok(self.inner.tree.lock().garbage.get(&keyspace).map_or(0, |garbage| garbage.epoch))
+    }
+
+    /// Whether a table may still hold versions of a timestamp that has been void in a span since `epoch`.
+    /// Memtables are not considered.
+    pub fn may_hold_void(
+        &self,
+        k: Keyspace,
+        (start, end): (&[u8], &[u8]),
+        at: u64,
+        epoch: u64,
+    ) -> Result<bool> {
+        let keyspace = self.inner.versioned(k)?;
+        let view = self.inner.view.load();
+        let mut tables = view.levels[keyspace].all().map(|(_, table)| table);
+        Ok(tables.any(|table| {
+            table.epoch < epoch && table.properties.newest >= at && table.overlaps(start, end)
+        }))
+    }
+
+    /// Nobody wants versions at or below each span's timestamp, the newest of a key no more than others: rows
     /// of what was dropped, whose space comes back. Spans rise and are apart; they replace those told before.
     /// Not durable: told again after an open. The caller sees to it that no read comes there.
-    pub fn set_unwanted(&self, k: Keyspace, below: u64, spans: Vec<KeySpan>) -> Result<()> {
+    pub fn set_unwanted(&self, k: Keyspace, spans: Vec<(KeySpan, u64)>) -> Result<()> {
         let keyspace = self.inner.versioned(k)?;
-        let unwanted = Unwanted::new(below, spans);
+        let unwanted = Unwanted::new(spans);
         self.inner.tree.lock().garbage.entry(keyspace).or_default().unwanted = unwanted;
         Ok(())
     }
@@ -182,7 +206,7 @@ impl Engine {
     /// there or not: the caller makes no difference.
     pub fn set_expired(&self, k: Keyspace, below: u64, span: KeySpan) -> Result<()> {
         let keyspace = self.inner.versioned(k)?;
-        let expired = Unwanted::new(below, vec![span]);
+        let expired = Unwanted::new(vec![(span, below)]);
         self.inner.tree.lock().garbage.entry(keyspace).or_default().expired = expired;
         Ok(())
     }

@@ -60,6 +60,8 @@ pub(crate) struct Table {
     pub file: u64,
     pub size: u64,
     pub properties: Properties,
+    /// The epoch of the collection rules that it was written under; 0 if that is not known.
+    pub epoch: u64,
     path: PathBuf,
     handle: Box<dyn VfsFile>,
     filter: Vec<u8>,
@@ -110,7 +112,7 @@ impl Table {
             .map_err(|_| corrupt(footer.index.0, "the index"))?;
         let properties = Properties::decode(&part(footer.properties)?)
             .map_err(|_| corrupt(footer.properties.0, "the properties"))?;
-        Ok(Self { file, size, properties, path, handle, filter, index })
+        Ok(Self { file, size, properties, epoch: 0, path, handle, filter, index })
     }
 
     /// Memory of the pinned parts in bytes.

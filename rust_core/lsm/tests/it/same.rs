@@ -163,7 +163,7 @@ fn of_what_nobody_wants_nothing_stays_and_all_else_does() {
         let (from, to) = (keys.len() / 5, keys.len() * 4 / 5);
         let span = (keys[from].clone(), keys[to].clone());
         let (before, below) = (engine.stats().table_bytes, oracle.clock);
-        engine.set_unwanted(Keyspace(11), below, vec![span]).unwrap();
+        engine.set_unwanted(Keyspace(11), vec![(span, below)]).unwrap();
         engine.run_jobs().unwrap();
         let after = engine.stats().table_bytes;
         assert!(after < before * 3 / 4, "seed {seed}: {after} of {before} bytes stay");

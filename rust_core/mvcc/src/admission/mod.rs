@@ -308,6 +308,25 @@ impl Admissions {
         found
     }
 
+    /// The keys that an owner holds, with their modes.
+    pub fn held_by(&self, owner: Owner) -> Vec<(Vec<u8>, Mode)> {
+        let taken = self.owners.get(&owner).into_iter().flat_map(|holding| &holding.taken);
+        let first = taken.filter(|(_, before)| before.is_none());
+        first
+            .filter_map(|(key, _)| Some((key.clone(), self.queues.get(key)?.mode_of(owner)?)))
+            .collect()
+    }
+
+    /// Whether a request waits for locks.
+    pub fn is_waiting(&self, request: RequestId) -> bool {
+        self.waits.contains_key(&request)
+    }
+
+    /// The requests that wait for locks, each with the owners that it waits for.
+    pub fn waits(&self) -> Vec<(RequestId, Set<Owner>)> {
+        self.waits.keys().map(|request| (*request, self.in_the_way_of(*request))).collect()
+    }
+
     /// The owners for whom a request waits: who has its keys, and who wanted them before.
     fn in_the_way_of(&self, request: RequestId) -> Set<Owner> {
         let wait = self.waits.get(&request).expect("the caller looked");

@@ -18,8 +18,8 @@ use std::sync::OnceLock;
 use phantom_base::sync::{Arc, AtomicBool, Mutex, Ordering, RwLock};
 use phantom_base::{GroupId, Map};
 use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Sight};
-use phantom_mvcc::Reader;
-use phantom_mvcc::key::{DATA, RelationId, row_of};
+use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, row_of};
+use phantom_mvcc::{Overlay, Reader};
 use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE, Object};
 use phantom_sql::statistics::{STATISTICS, Statistics};
 use phantom_sql::system::NOBODYS;
@@ -47,6 +47,8 @@ pub struct Catalog {
     database: Option<u32>,
     /// Of each table its descriptor version, as its group's schema key says.
     schema: Arc<Mutex<Map<u32, u32>>>,
+    /// The same by set and OID, as the schema keys in shards say.
+    shard_schemas: Arc<Mutex<Map<(u32, u32), u32>>>,
     former: Arc<Mutex<FormerTables>>,
     placement: Arc<RwLock<Placement>>,
     /// Set when a range of shards is applied, until the control plane has been notified.
@@ -258,9 +260,16 @@ impl Catalog {
         self.shown.read().all.version()
     }
 
-    /// The descriptor version that a table's schema key says; `None` if it has none.
-    pub fn schema_version(&self, oid: u32) -> Option<u32> {
-        self.schema.lock().get(&oid).copied()
+    /// The descriptor version that a table's schema key in a set says, for a transaction that has
+    /// written `own` there; `None` if there is no such key.
+    pub fn schema_version(&self, set: u32, oid: u32, own: &Overlay) -> Option<u32> {
+        let written =
+            (!own.is_empty()).then(|| own.get(&RelationId::schema(set).key(&number_key(oid))));
+        match written.flatten() {
+            Some(written) => schema_row(written.row.as_deref()?).map(|(version, _)| version),
+            None if set == FIRST_SET => self.schema.lock().get(&oid).copied(),
+            None => self.shard_schemas.lock().get(&(set, oid)).copied(),
+        }
     }
 
     /// Says where rows are from now on.
@@ -297,8 +306,12 @@ impl Catalog {
             let relation = RelationId::schema(set);
             let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
             while let Some(entry) = rows.next()? {
-                if let Some((version, oid)) = schema_row(entry.row) {
-                    schema.insert(oid, version);
+                match schema_row(entry.row) {
+                    Some((version, oid)) if set == FIRST_SET => _ = schema.insert(oid, version),
+                    Some((version, oid)) => {
+                        _ = self.shard_schemas.lock().insert((set, oid), version)
+                    }
+                    None => {}
                 }
             }
         }
@@ -395,6 +408,15 @@ impl Observer for CatalogWatcher {
                 // What cannot be read is not known: nothing rests on it.
                 let statistics = row.and_then(|row| Statistics::decode(row).ok()?);
                 known.extend(key_number(columns).map(|oid| (oid, statistics.map(Arc::new))));
+            } else if relation.set > FIRST_SET && relation == RelationId::schema(relation.set) {
+                let Some(name) = key_number(columns).map(|oid| (relation.set, oid)) else {
+                    continue;
+                };
+                let mut schemas = self.catalog.shard_schemas.lock();
+                match row.and_then(schema_row) {
+                    Some((version, _)) => schemas.insert(name, version),
+                    None => schemas.remove(&name),
+                };
             } else if relation.number == RelationId::schema(relation.set).number {
                 self.schema_changed(row, columns);
                 touched.extend(key_number(columns));
@@ -426,6 +448,16 @@ impl CatalogWatcher {
             None => drop(key_number(columns).and_then(|oid| schema.remove(&oid))),
         }
     }
+}
+
+/// The group that holds a set.
+pub(crate) fn group_of_set(set: u32) -> GroupId {
+    GroupId(u64::from(set) + 1)
+}
+
+/// The set that a group holds.
+pub(crate) fn set_of_group(group: GroupId) -> u32 {
+    group.0.saturating_sub(1) as u32
 }
 
 /// The key columns of a row that is found by a number.

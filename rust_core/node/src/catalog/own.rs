@@ -7,7 +7,6 @@ use phantom_mvcc::Overlay;
 use phantom_mvcc::key::RelationId;
 use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE, Object, Table};
 use phantom_sql::statistics::{Known, Statistics};
-use phantom_sql::system::NOBODYS;
 
 use super::{Catalog, KnownTables, key_number};
 
@@ -94,16 +93,5 @@ impl Catalog {
         }
         let size_bytes = |table: &Table| Some(self.stored_bytes(table, table.storage_id));
         catalog.known(tables, size_bytes)
-    }
-
-    /// Whether the schema keys of tables say the versions that a statement was bound to. They stand in
-    /// the group of the rows, and so are as new as those; `own` says what its transaction has changed. The
-    /// system's relations have none: they change with the release alone.
-    pub fn has_schema_of(&self, tables: &[Arc<Table>], own: &OwnObjects) -> bool {
-        let mut stored = tables.iter().filter(|table| table.colocation != NOBODYS);
-        stored.all(|table| match own.iter().find(|(oid, _)| *oid == table.oid) {
-            Some((_, now)) => now.as_ref().is_some_and(|now| now.version() == table.version),
-            None => self.schema_version(table.oid) == Some(table.version),
-        })
     }
 }

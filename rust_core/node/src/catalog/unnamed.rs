@@ -7,7 +7,7 @@ use phantom_mvcc::Reader;
 use phantom_mvcc::key::RelationId;
 use phantom_sql::catalog::{FIRST_USER_OID, Object};
 
-use super::{Catalog, schema_row};
+use super::{Catalog, number_key, schema_row};
 
 impl Catalog {
     /// The spans of a colocation set's rows that no descriptor names. `oldest` sees the catalog's group as it
@@ -18,12 +18,7 @@ impl Catalog {
     /// # Errors
     /// `XX001` for rows that do not decode: then nobody knows.
     pub fn unnamed(set: u32, oldest: &Reader, newest: &Reader) -> Result<Vec<KeySpan>> {
-        let mut versions = Map::new();
-        let relation = RelationId::schema(set);
-        let mut rows = oldest.scan(&relation.prefix(), &relation.end())?;
-        while let Some(entry) = rows.next()? {
-            versions.extend(schema_row(entry.row).map(|(version, oid)| (oid, version)));
-        }
+        let versions = schema_versions(set, oldest)?;
         let mut named = Vec::new();
         let mut undescribed: Set<u32> = versions.keys().copied().collect();
         for (relation, reader) in
@@ -48,6 +43,41 @@ impl Catalog {
         named.extend(undescribed.into_iter().map(|oid| oid.saturating_add(1)));
         Ok(between(set, named))
     }
+
+    /// The same for a shard, whose own schema keys say which tables it holds. `catalog` only supplies their
+    /// descriptors; `None` if it has other versions of them, because one of the two replicas lags.
+    ///
+    /// # Errors
+    /// As `unnamed`.
+    pub fn unnamed_in_shard(
+        set: u32,
+        shard: &Reader,
+        catalog: &Reader,
+    ) -> Result<Option<Vec<KeySpan>>> {
+        let mut named = Vec::new();
+        for (oid, version) in schema_versions(set, shard)? {
+            let row = catalog.get(&RelationId::TABLES.key(&number_key(oid)))?;
+            let object = row.map(|row| Object::decode(row.bytes())).transpose()?;
+            let table = object.as_ref().and_then(Object::table);
+            let Some(table) = table.filter(|table| table.version == version) else {
+                return Ok(None);
+            };
+            named.push(table.storage_id);
+            named.extend(table.indexes.iter().map(|index| index.storage_id));
+        }
+        Ok(Some(between(set, named)))
+    }
+}
+
+/// The versions in a set's schema keys, by OID.
+fn schema_versions(set: u32, reader: &Reader) -> Result<Map<u32, u32>> {
+    let mut versions = Map::new();
+    let relation = RelationId::schema(set);
+    let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
+    while let Some(entry) = rows.next()? {
+        versions.extend(schema_row(entry.row).map(|(version, oid)| (oid, version)));
+    }
+    Ok(versions)
 }
 
 /// The spans of a colocation set's rows beside those of some relations.

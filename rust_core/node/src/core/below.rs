@@ -1,6 +1,6 @@
 //! What gateways and leaders may ask of replication, and what they are told when it refuses.
 
-use phantom_base::{GroupId, Nanos, NodeId, Term, Timestamp};
+use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Term, Timestamp};
 
 use crate::gateway;
 use crate::leader::{FullDisk, NoRoom, Refusal, Replica};
@@ -17,6 +17,18 @@ impl Replica for Replication {
 
     fn now(&self) -> Nanos {
         Self::now(self)
+    }
+
+    fn observe(&mut self, stamp: Timestamp) -> bool {
+        Self::observe(self, stamp)
+    }
+
+    fn applied(&self, group: GroupId) -> LogIndex {
+        self.applied_index(group)
+    }
+
+    fn has_shards(&self) -> bool {
+        Self::has_shards(self)
     }
 }
 
@@ -47,6 +59,18 @@ impl gateway::Leaders for Replication {
 
     fn named_by_all(&self) -> u64 {
         Self::named_by_all(self)
+    }
+
+    fn has_shards(&self) -> bool {
+        Self::has_shards(self)
+    }
+
+    fn led_groups(&self) -> Vec<GroupId> {
+        let is_reached = |leader| leader == self.node() || Self::is_connected(self, leader);
+        let shards = self
+            .groups()
+            .filter(|group| *group > GroupId::ROWS && is_reached(Self::leader(self, *group)));
+        std::iter::once(GroupId::ROWS).chain(shards).collect()
     }
 }
 

@@ -1,52 +1,51 @@
-//! Collection of old versions, of dropped rows and of idempotency keys: tells the engine from time to time what
-//! compactions may leave out.
+//! Garbage collection: tells the engine from time to time which old versions, dropped rows and expired
+//! idempotency keys compactions may leave out, and forgets aborted intents once they are gone.
 //!
-//! Old versions lie at or below the horizon. Dropped rows are what no descriptor names as the oldest read finds the
-//! catalog: a worker looks, and the horizon does not move before it has. What may be named later was written
-//! later, or is intents, and those are not collected before every read sees them. It wakes nobody: a node that
-//! does nothing has nothing to collect.
+//! Old versions lie at or below the horizon. Dropped rows are those that no descriptor names at the oldest
+//! possible read. A worker searches for them, and the horizon does not move until it has finished. Rows that are
+//! named later were written later, or are intents, which are not collected before every read sees them.
+//! Collection sets no timer: an idle node has nothing to collect.
 
 use std::sync::OnceLock;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Nanos, Timestamp};
-use phantom_lsm::{KeySpan, Keyspace, Sight, Span};
-use phantom_mvcc::Reader;
+use phantom_base::{GroupId, Lsn, Map, Nanos, Timestamp, mark};
+use phantom_lsm::{Batch, KeySpan, Keyspace, Sight, Span};
 use phantom_mvcc::key::{DATA, RelationId};
+use phantom_mvcc::{Reader, intents};
 
 use super::NodeCore;
-use crate::catalog::{Catalog, SYSTEM_SET};
+use crate::catalog::{Catalog, SYSTEM_SET, group_of_set};
 use crate::leader::expired_outcomes;
 use crate::runtime::Pool;
 
 /// The horizon moves so many times while versions are kept.
 const MOVES: u64 = 8;
 const MS: Nanos = 1_000_000;
+const VERSIONED: &str = "the keyspace of versions has versions";
 
-/// When the horizon moves, and how far behind the clock it is.
+/// The spans of a set that no descriptor names, and the timestamp up to which their rows go.
+type Dropped = (Vec<KeySpan>, Timestamp);
+
+/// When the horizon moves, and what is known to be garbage.
 pub struct Collection {
     keep_ns: Nanos,
     next: Nanos,
-    /// The catalog that was here when somebody last looked for what was dropped, and the time then.
+    /// The catalog's version at the last search for dropped rows, and when that version was first seen.
     catalog: (u64, Timestamp),
-    /// Up to where everything dropped is known.
-    looked: Timestamp,
-    looking: Option<Looking>,
-}
-
-/// A worker reads the catalog as it was.
-struct Looking {
-    /// Up to where rows go that it finds without a name.
-    at: Timestamp,
-    /// The spans that no descriptor names; `None` if it cannot be read.
-    found: Arc<OnceLock<Option<Vec<KeySpan>>>>,
+    /// The result of the last search in each set.
+    dropped: Map<u32, Dropped>,
+    /// Where a worker puts the results of its search. A set that it could not decide is missing.
+    search: Option<Arc<OnceLock<Map<u32, Dropped>>>>,
+    /// Aborted intents: the engine's epoch, and their group's applied position, when they became void.
+    void: Map<(GroupId, Timestamp), (u64, u64)>,
 }
 
 impl Collection {
     /// Keeps versions for so long though no running read wants them.
     pub fn new(keep_ns: Nanos) -> Self {
-        let none = Timestamp::MIN;
-        Self { keep_ns, next: 0, catalog: (0, none), looked: none, looking: None }
+        let catalog = (0, Timestamp::MIN);
+        Self { keep_ns, next: 0, catalog, dropped: Map::new(), search: None, void: Map::new() }
     }
 }
 
@@ -61,76 +60,102 @@ impl NodeCore {
             // Deletes make room once they are in tables, and nothing else fills the memtable now.
             self.replication.flush();
         }
-        if !self.has_looked() {
+        if !self.take_search() {
             return;
         }
         self.collect_versions();
-        self.look_for_dropped();
+        self.search_for_dropped();
     }
 
-    fn collect_versions(&self) {
+    fn collect_versions(&mut self) {
         let newest_ms = self.replication.hlc().ms();
         let wanted = Timestamp::from_ms(newest_ms.saturating_sub(self.collection.keep_ns / MS));
-        let horizon = self.leaders.horizon().advance(wanted);
-        let engine = self.replication.engine();
+        let horizon = Arc::clone(self.leaders.horizon());
+        horizon.advance(wanted);
+        let engine = Arc::clone(self.replication.engine());
         for set in self.catalog.sets() {
-            let (below, aborted) = match self.catalog.group_of(set) {
-                Ok(group) => {
-                    let horizon = self.leaders.horizon();
-                    (horizon.collectable(group), horizon.aborted(group))
-                }
-                Err(_) => (horizon, Arc::default()),
-            };
+            let group = group_of_set(set);
+            let (below, aborted) = (horizon.collectable(group), horizon.aborted(group));
             let (start, end) = (set.to_be_bytes(), (set + 1).to_be_bytes());
             let span = Span { start: Some(&start), end: Some(&end) };
-            let told = engine.set_gc(Keyspace(DATA), span, below.0, aborted);
-            told.expect("the keyspace of versions has versions");
+            engine.set_gc(Keyspace(DATA), span, below.0, Arc::clone(&aborted)).expect(VERSIONED);
+            self.forget_aborted(group, (&start, &end), &aborted);
         }
         let (outcomes, below) = (RelationId::OUTCOMES, expired_outcomes(self.replication.hlc()));
         let span = (outcomes.prefix().to_vec(), outcomes.end().to_vec());
-        let told = engine.set_expired(Keyspace(DATA), below.0, span);
-        told.expect("the keyspace of versions has versions");
+        engine.set_expired(Keyspace(DATA), below.0, span).expect(VERSIONED);
     }
 
-    /// Has a worker look for what was dropped, if the catalog has changed since one did.
-    fn look_for_dropped(&mut self) {
-        let group = self.catalog.group();
-        let horizon = self.leaders.horizon();
-        let (at, sight) = (horizon.collectable(group), horizon.oldest(group));
+    /// Forgets the aborted intents of a group whose versions have left this node's memtables and tables.
+    /// Each node decides for itself. A deletion that a crash undoes is harmless.
+    fn forget_aborted(&mut self, group: GroupId, span: (&[u8], &[u8]), aborted: &[u64]) {
+        let engine = self.replication.engine();
+        for at in aborted.iter().copied().map(Timestamp) {
+            let now =
+                || (engine.gc_epoch(Keyspace(DATA)).expect(VERSIONED), engine.position(group.0));
+            let (epoch, position) = *self.collection.void.entry((group, at)).or_insert_with(now);
+            if engine.flushed_position(group.0) < position
+                || engine.may_hold_void(Keyspace(DATA), span, at.0, epoch).expect(VERSIONED)
+            {
+                continue;
+            }
+            let mut ops = Batch::new();
+            intents::forget(group, at, &mut ops);
+            if let Ok(Some(_)) = engine.try_apply(&[ops.bytes()], &[], Lsn(0)) {
+                mark!("aborted_intents_are_forgotten");
+                self.leaders.horizon().forget_aborted(group, at);
+                self.collection.void.remove(&(group, at));
+            }
+        }
+    }
+
+    /// Has a worker search the sets that have not been searched since the catalog last changed.
+    fn search_for_dropped(&mut self) {
         let (version, changed) = &mut self.collection.catalog;
         if *version != self.catalog.version() {
             (*version, *changed) = (self.catalog.version(), self.replication.hlc());
         }
-        if at <= self.collection.looked || *changed <= self.collection.looked {
+        let horizon = self.leaders.horizon();
+        let sets = self.catalog.sets().into_iter().filter(|set| *set != SYSTEM_SET);
+        let due = sets.filter_map(|set| {
+            let at = horizon.collectable(group_of_set(set));
+            let searched = self.collection.dropped.get(&set).map_or(Timestamp::MIN, |it| it.1);
+            (at.min(*changed) > searched).then(|| (set, at, horizon.oldest(group_of_set(set))))
+        });
+        let due: Vec<_> = due.collect();
+        if due.is_empty() {
             return;
         }
-        // Rows of other groups than the catalog's have an oldest time of their own.
-        let is_beside = |set: &u32| *set != SYSTEM_SET && self.catalog.group_of(*set) == Ok(group);
-        let sets: Vec<u32> = self.catalog.sets().into_iter().filter(is_beside).collect();
+        let catalog_group = self.catalog.group();
+        let catalog_sight = horizon.oldest(catalog_group);
         let engine = Arc::clone(self.replication.engine());
-        let found = Arc::<OnceLock<_>>::default();
-        let told = Arc::clone(&found);
-        let look = move || {
-            let oldest = Reader::newest(Arc::clone(&engine), sight);
-            let newest = Reader::newest(engine, Sight::up_to(u64::MAX));
-            let spans = sets.iter().map(|set| Catalog::unnamed(*set, &oldest, &newest));
-            let spans: Result<Vec<_>, _> = spans.collect();
-            told.set(spans.ok().map(|spans| spans.concat())).expect("nobody else does");
+        let results = Arc::clone(self.collection.search.insert(Arc::default()));
+        let search = move || {
+            let reader = |sight| Reader::newest(Arc::clone(&engine), sight);
+            let (catalog, newest) = (reader(catalog_sight), reader(Sight::up_to(u64::MAX)));
+            let found = due.into_iter().filter_map(|(set, at, sight)| {
+                let spans = if group_of_set(set) == catalog_group {
+                    Catalog::unnamed(set, &catalog, &newest).ok()?
+                } else {
+                    Catalog::unnamed_in_shard(set, &reader(sight), &catalog).ok()??
+                };
+                Some((set, (spans, at)))
+            });
+            results.set(found.collect()).expect("only this worker sets it");
         };
-        self.runtime.submit(Pool::Background, Box::new(look));
-        self.collection.looking = Some(Looking { at, found });
+        self.runtime.submit(Pool::Background, Box::new(search));
     }
 
-    /// Tells the engine what a worker has found; false while it is at it.
-    fn has_looked(&mut self) -> bool {
-        let Some(Looking { at, found }) = &self.collection.looking else { return true };
-        let Some(found) = found.get() else { return false };
-        if let Some(spans) = found {
-            let told = self.replication.engine().set_unwanted(Keyspace(DATA), at.0, spans.clone());
-            told.expect("the keyspace of versions has versions");
-            self.collection.looked = *at;
-        }
-        self.collection.looking = None;
+    /// Tells the engine what a worker has found; false while it is still searching.
+    fn take_search(&mut self) -> bool {
+        let Collection { search, dropped, .. } = &mut self.collection;
+        let Some(results) = search else { return true };
+        let Some(found) = results.get() else { return false };
+        dropped.extend(found.clone());
+        *search = None;
+        let spans =
+            dropped.values().flat_map(|(spans, at)| spans.iter().map(|it| (it.clone(), at.0)));
+        self.replication.engine().set_unwanted(Keyspace(DATA), spans.collect()).expect(VERSIONED);
         true
     }
 }

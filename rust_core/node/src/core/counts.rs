@@ -1,6 +1,6 @@
 //! What a node has counted and measured, for `/metrics` and the control plane.
 
-use phantom_base::{GroupId, Histogram, Map, Nanos};
+use phantom_base::{Histogram, Map, Nanos};
 use phantom_raft::ElectionCause;
 
 use super::NodeCore;
@@ -17,6 +17,9 @@ impl NodeCore {
         let disk = self.replication.disk();
         let elections = self.replication.elections();
         let tally = self.sessions.tally();
+        let (prepared, outcomes) = self.commits.records().counts();
+        let open_intents =
+            self.replication.groups().map(|group| self.leaders.horizon().pending(group).len());
         control::encode_numbers(&[
             ("table_bytes", engine.table_bytes),
             ("memtable_bytes", engine.memtable_bytes),
@@ -50,8 +53,14 @@ impl NodeCore {
             ("barriers_by_lease", self.replication.barriers().by_lease),
             ("barriers_by_round", self.replication.barriers().by_round),
             ("requests", requests as u64),
-            ("open_intents", self.leaders.horizon().pending(GroupId::ROWS).len() as u64),
-            ("statement_repeats", repeats),
+            ("open_intents", open_intents.sum::<usize>() as u64),
+            ("statement_repeats", repeats + self.span_resources.repeats),
+            ("commits_by_one_group", self.gateway.commits()),
+            ("commits_by_several_groups", self.commits.counts().commits),
+            ("commit_recoveries", self.commits.counts().recoveries),
+            ("shard_deadlocks", self.leaders.deadlocks()),
+            ("prepared_parts", prepared as u64),
+            ("commit_outcomes", outcomes as u64),
             ("sessions", sessions as u64),
             ("statements", statements),
             ("slow_statements", slow),

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Map, Nanos, NodeId};
 use phantom_mvcc::Horizon;
 
@@ -33,8 +34,18 @@ impl Leaders {
     }
 
     /// Up to where versions may be collected.
-    pub fn horizon(&self) -> &Horizon {
+    pub fn horizon(&self) -> &Arc<Horizon> {
         &self.shared.horizon
+    }
+
+    /// Whether a request has waited long for locks since this was last asked.
+    pub fn take_long_wait(&mut self) -> bool {
+        std::mem::take(&mut self.shared.has_long_wait)
+    }
+
+    /// How many deadlocks across groups were broken here.
+    pub fn deadlocks(&self) -> u64 {
+        self.shared.deadlocks
     }
 
     pub fn has_effects(&self) -> bool {

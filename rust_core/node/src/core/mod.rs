@@ -45,6 +45,7 @@ use self::leaders::Leaders;
 pub use self::records::RecordWatcher;
 use self::replicas::Current;
 use crate::catalog::{Catalog, Placement};
+use crate::commit::{self, Records};
 use crate::control::{self, NodeSettings};
 use crate::gateway::{self, Gateway, Parts};
 use crate::health::EPOCH_US;
@@ -53,6 +54,7 @@ use crate::replication::{self, Both, Replication};
 use crate::runtime::real::trim;
 use crate::runtime::{Pool, Runtime};
 use crate::session::{Below, Logins, SessionEvent, SessionId, Sessions};
+use crate::span::{Resources, Spans};
 
 /// What one query may take where nothing can spill yet, in bytes.
 const QUERY_MEMORY_BYTES: usize = 256 << 20;
@@ -93,6 +95,9 @@ pub struct NodeCore {
     replication: Replication,
     leaders: Leaders,
     gateway: Gateway,
+    spans: Spans,
+    span_resources: Resources,
+    commits: commit::Commits,
     parts: Parts,
     sessions: Sessions,
     catalog: Catalog,
@@ -131,7 +136,10 @@ impl NodeCore {
         let horizon = Arc::<Horizon>::default();
         let commits = Arc::<Commits>::default();
         let records = RecordWatcher(Arc::clone(&horizon), Arc::clone(&commits));
-        let observer = Both(catalog.watcher(), Box::new(records));
+        let parts = Records::new(Arc::clone(&horizon));
+        // A part counts as prepared until the others know its rows.
+        let observer =
+            Both(Box::new(Both(catalog.watcher(), Box::new(records))), Box::new(parts.clone()));
         let elections = SeededRandom::new(random.next_u64());
         let opened = replication::Settings {
             memory_bytes: settings.memory_bytes,
@@ -156,12 +164,25 @@ impl NodeCore {
         catalog.place(Placement::of(replication.groups(), &members));
         catalog.load(&engine)?;
         records::load(&engine, &horizon)?;
+        parts.load(&engine)?;
         records::begin(&replication, &horizon, &commits);
         let memory = Account::new(settings.sql_memory_bytes);
         let account = Some(Arc::clone(&memory));
         let of_query = QueryMemory { bytes: QUERY_MEMORY_BYTES, account };
+        let span_resources = Resources {
+            engine: Arc::clone(&engine),
+            horizon: Arc::clone(&horizon),
+            catalog: catalog.clone(),
+            memory: of_query.clone(),
+            runtime: Arc::clone(&runtime),
+            clock: Arc::clone(&clock),
+            intents_from_bytes: settings.intents_from_bytes,
+            repeats: 0,
+            random: SeededRandom::drawn(&mut *random),
+        };
         let mut shared = Shared::new(node, engine, catalog.clone(), horizon, of_query.clone());
         shared.commits = commits;
+        shared.records = parts.clone();
         shared.random = SeededRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.clock = Some(Arc::clone(&clock));
@@ -178,6 +199,9 @@ impl NodeCore {
             leaders: Leaders::new(shared, worked),
             parts: Parts::new(of_query.share()),
             gateway: Gateway::new(node, of_query),
+            spans: Spans::new(&runtime, settings.intents_from_bytes),
+            span_resources,
+            commits: commit::Commits::new(parts),
             sessions,
             replication,
             catalog,
@@ -282,7 +306,11 @@ impl NodeCore {
 
     /// Whether something above replication can go on at once.
     fn has_more(&self) -> bool {
-        self.leaders.has_effects() || self.gateway.has_effects() || self.sessions.has_ready()
+        self.leaders.has_effects()
+            || self.gateway.has_effects()
+            || self.sessions.has_ready()
+            || self.spans.has_work()
+            || self.commits.has_answers()
     }
 
     /// Leaders, the gateway and sessions. The time, whether anything moved, and when to wake.
@@ -291,6 +319,7 @@ impl NodeCore {
         let context = gateway::Context { leaders: &self.replication, now };
         self.gateway.step(gateway::Input::Time, context);
         self.leaders.look_at_time(&mut self.replication, now);
+        self.poll_shard_work(now);
         let mut moved = self.carry(now);
         let (sessions, mut below) = self.split(now);
         moved |= sessions.turn(&mut below);
@@ -302,12 +331,16 @@ impl NodeCore {
         self.barriers.ask_again(&mut self.replication, now);
         self.tell_of_barriers();
         moved |= self.carry(now);
+        self.poll_shard_work(now);
+        self.report_shard_work(now);
         let parts_wait = self.flush();
         let retry = (parts_wait || self.barriers.has_waiting()).then_some(now + ASK_AGAIN_NS);
         let wake = [
             self.gateway.next_look(),
             self.leaders.next_deadline(),
             self.sessions.next_deadline(),
+            self.spans.next_deadline(),
+            self.commits.next_deadline(),
             retry,
         ];
         (now, moved, wake.into_iter().flatten().min())
@@ -316,7 +349,14 @@ impl NodeCore {
     fn split(&mut self, now: Nanos) -> (&mut Sessions, Below<'_>) {
         self.renew_role(now);
         let wall_us = i64::try_from(self.clock.wall_ns() / 1_000).unwrap_or(i64::MAX) - EPOCH_US;
-        let below = Below { gateway: &mut self.gateway, leaders: &self.replication, now, wall_us };
+        let below = Below {
+            gateway: &mut self.gateway,
+            spans: &mut self.spans,
+            commits: &mut self.commits,
+            leaders: &self.replication,
+            now,
+            wall_us,
+        };
         (&mut self.sessions, below)
     }
 

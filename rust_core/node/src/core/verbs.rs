@@ -145,19 +145,9 @@ impl NodeCore {
         Ok(())
     }
 
-    fn give(&mut self, token: u64, group: GroupId, work: Work) {
+    pub(super) fn give(&mut self, token: u64, group: GroupId, work: Work) {
         let catalog_version = self.catalog.snapshot().version();
-        let start = Start {
-            owner: Owner::Control(token),
-            group,
-            catalog_version,
-            work,
-            part: None,
-            pid: 0,
-            held: None,
-            lock_timeout_ms: 0,
-            staleness: None,
-        };
+        let start = Start { catalog_version, ..Start::new(Owner::Control(token), group, work) };
         let context =
             gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
         self.gateway.step(gateway::Input::Start(start), context);

@@ -11,7 +11,9 @@ use crate::TERMS;
 use crate::columns;
 use crate::frame::Section;
 use crate::leader::PLAN_BYTES_MAX;
-use crate::leader::work::{ANY_TERM, Call, Finish, FlowId, Fragment, Reply, Rows, ToLeader, Work};
+use crate::leader::work::{
+    ANY_TERM, Call, Finish, FlowId, Fragment, Reply, Rows, ShardWork, ToLeader, Work,
+};
 
 /// Portal, session and flow have a copy each of a statement's values.
 pub const COPIES: usize = 3;
@@ -74,7 +76,8 @@ impl Flow {
                 Call::Remote { .. } => unreachable!("a gateway gives out what was bound here"),
             },
             Work::ReadRows(_) | Work::Advisory(_) | Work::Locks | Work::Ask(_) => false,
-            Work::WriteRows(_) | Work::Commit(_) => true,
+            Work::WriteRows(_) | Work::Commit(_) | Work::Shard(ShardWork::Prepare(_)) => true,
+            Work::Shard(_) => false,
         };
         let is_write = writes && fragment.finish == Finish::Commit;
         Self {
@@ -172,7 +175,9 @@ impl Gateway {
         let id = self.rename(id);
         self.waiting.remove(&id);
         let flow = self.live.get_mut(&id).expect("it has just got its name");
-        let is_bound = flow.is_write && context.leaders.named_by_all() & TERMS != 0;
+        // A Prepare whose leader is lost is never sent again: the coordinator asks for its status.
+        let is_prepare = matches!(flow.fragment.work, Work::Shard(_));
+        let is_bound = flow.is_write && !is_prepare && context.leaders.named_by_all() & TERMS != 0;
         let term = is_bound.then(|| context.leaders.term(flow.fragment.group));
         flow.sent = Some(Sent { to: leader, doubt_ends: None, term });
         flow.fragment.in_term = term.unwrap_or(ANY_TERM);
@@ -189,8 +194,15 @@ impl Gateway {
         }
         let mut has = None;
         if !flow.fragment.is_autocommit() {
-            let holder = self.transactions.insert(flow.fragment.txn, Holder { leader, has: None });
-            has = holder.filter(|holder| holder.leader == leader).and_then(|holder| holder.has);
+            let holder = self.transactions.entry((flow.fragment.txn, flow.fragment.group));
+            let holder = holder.or_insert(Holder { leader, has: None, receipt: None });
+            if std::mem::replace(&mut holder.leader, leader) != leader {
+                holder.has = None;
+            }
+            // A fence has no rows, and leaves the leader's copy as it is.
+            if !matches!(flow.fragment.work, Work::Shard(ShardWork::Fence(_))) {
+                has = holder.has.take();
+            }
         }
         if is_here {
             let fragment = Fragment { flow: id, ..flow.fragment.clone() };
@@ -210,7 +222,7 @@ impl Gateway {
         let along =
             wire::Along { tree: has_tree, rows: has != Some(flow.fragment.overlay.revision()) };
         let message = wire::encode_work(&flow.fragment, id, along);
-        if message.len() > MESSAGE_BYTES_MAX {
+        if message.len() + wire::envelope::HEAD_BYTES > MESSAGE_BYTES_MAX {
             let error = too_large("statement", message.len());
             self.finish(id, News::Failed(error));
             return;
@@ -275,6 +287,14 @@ impl Gateway {
             Reply::Finished { count, commit } => self.finish(id, News::Finished(count, commit)),
             Reply::Kept(kept) => self.finish(id, News::Kept(kept)),
             Reply::SystemRows(rows) => self.finish(id, News::SystemRows(rows)),
+            Reply::Shard(reply) => self.finish(id, News::Shard(reply)),
+            Reply::Registered(receipt) => {
+                if let Some(holder) =
+                    self.transactions.get_mut(&(flow.fragment.txn, flow.fragment.group))
+                {
+                    holder.receipt = Some(receipt);
+                }
+            }
             Reply::Failed(error)
                 if error.sqlstate == sqlstate::STATEMENT_COMPLETION_UNKNOWN
                     && flow.can_be_asked_for() =>

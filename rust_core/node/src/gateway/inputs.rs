@@ -1,16 +1,18 @@
 //! What goes into a gateway and what comes out: inputs, effects, news for owners.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Nanos, NodeId, Term, Timestamp};
-use phantom_mvcc::{Mode, Overlay};
+use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Term, Timestamp};
+use phantom_mvcc::{Mode, Overlay, Reading};
 use phantom_types::SequenceNews;
 
 use super::Delivery;
 use crate::frame::Section;
 use crate::leader::work::{
-    Finish, FlowId, Grant, Held, Kept, Level, Reply, Staleness, SystemRows, ToLeader, Work,
+    Finish, FlowId, Grant, Held, Kept, Level, Reply, ShardReply, Staleness, SystemRows, ToLeader,
+    Work,
 };
 use crate::replication::entry::TxnId;
+use crate::span::Spanned;
 
 /// Who gave work out. It has one flow at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +21,10 @@ pub enum Owner {
     Session(u64, u64),
     /// The control plane, by its token.
     Control(u64),
+    /// A job that spans groups, and one of them.
+    Span(u64, GroupId),
+    /// A commit across groups, and one of its participants.
+    Commit(u64, GroupId),
 }
 
 /// Work to give out.
@@ -41,6 +47,69 @@ pub struct Start {
     pub lock_timeout_ms: u32,
     /// How old what it reads may be, if it need not be the newest.
     pub staleness: Option<Staleness>,
+}
+
+impl Start {
+    /// Work that belongs to no session and no transaction.
+    pub fn new(owner: Owner, group: GroupId, work: Work) -> Self {
+        Self {
+            owner,
+            group,
+            catalog_version: 0,
+            work,
+            part: None,
+            pid: 0,
+            held: None,
+            lock_timeout_ms: 0,
+            staleness: None,
+        }
+    }
+}
+
+/// A transaction of this node, as far as leaders must know it. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Transaction {
+    /// Its id.
+    pub txn: TxnId,
+    /// What it may see of others.
+    pub level: Level,
+    /// Its snapshot, if it has one.
+    pub read_ts: Option<Timestamp>,
+    /// The groups in which it has written or locked.
+    pub groups: Map<GroupId, Written>,
+}
+
+/// What a transaction has written and locked in one group.
+#[derive(Clone, Debug, Default)]
+pub struct Written {
+    /// Its rows.
+    pub overlay: Arc<Overlay>,
+    /// The timestamps of the rows that were too many for this node, sorted.
+    pub intents: Arc<[u64]>,
+    /// Where it has locks that its commit cannot do without.
+    pub grant: Option<Grant>,
+}
+
+impl Written {
+    /// Whether there is anything to write.
+    pub fn has_rows(&self) -> bool {
+        !self.overlay.is_empty() || !self.intents.is_empty()
+    }
+}
+
+impl Transaction {
+    /// What the leader of a group must know for a statement after which the transaction goes on.
+    pub fn part(&self, group: GroupId) -> Part {
+        let Self { txn, level, read_ts, .. } = *self;
+        let Written { overlay, intents, grant } =
+            self.groups.get(&group).cloned().unwrap_or_default();
+        Part { txn, level, read_ts, intents, finish: Finish::Keep, overlay, grant }
+    }
+
+    /// The bytes of its rows on this node.
+    pub fn size_bytes(&self) -> usize {
+        self.groups.values().map(|written| written.overlay.size_bytes()).sum()
+    }
 }
 
 /// A part of a transaction of several statements.
@@ -73,12 +142,16 @@ pub enum Input {
     Cancel(Owner),
     /// The owner of a write asks for its end. Its leader still tells how it ended: it may be too late.
     AskToCancel(Owner),
-    /// A transaction has ended without a commit, in this group.
-    End(GroupId, TxnId),
+    /// A transaction has ended without a commit, in all groups.
+    End(TxnId),
+    /// One has ended in all groups but those that commit it.
+    EndExcept(TxnId, Vec<GroupId>),
+    /// The outcome of a commit across groups may be deleted in this one.
+    Forget(GroupId, TxnId),
     /// One that goes on gives advisory locks back, or keeps them in a lower mode.
     Leave(GroupId, TxnId, Vec<(Vec<u8>, Option<Mode>)>),
     /// One that goes on takes back what its flows have done, from this one on.
-    Undo(GroupId, TxnId, FlowId),
+    Undo(TxnId, FlowId),
     /// The link to a peer is gone.
     PeerGone(NodeId),
     /// Time has passed.
@@ -109,6 +182,12 @@ pub enum News {
     Finished(u64, Timestamp),
     /// The end, and its transaction goes on.
     Kept(Box<Kept>),
+    /// The end of a `ShardWork`.
+    Shard(ShardReply),
+    /// The end of a job that spans groups, whose transaction goes on.
+    Spanned(Box<Spanned>),
+    /// A snapshot of all groups.
+    Snapshot(Reading),
     /// The end: why.
     Failed(Error),
 }
@@ -129,6 +208,14 @@ pub trait Leaders {
     fn named_by_all(&self) -> u64;
     /// Bytes of all entries that are applied here, and the newest commit among them.
     fn position(&self) -> (u64, Timestamp);
+    /// Whether the cluster has shards.
+    fn has_shards(&self) -> bool {
+        false
+    }
+    /// The group of the catalog, and the shards whose leaders can be reached.
+    fn led_groups(&self) -> Vec<GroupId> {
+        vec![GroupId::ROWS]
+    }
 }
 
 /// What a step works with beside its input.

@@ -19,7 +19,9 @@ impl Gateway {
     pub(super) fn peer_gone(&mut self, context: Context<'_>, peer: NodeId) {
         self.sent_plans.remove(&peer);
         // Their locks have gone with the link.
-        self.transactions.retain(|_, holder| holder.leader != peer);
+        for holder in self.transactions.values_mut().filter(|holder| holder.leader == peer) {
+            (holder.leader, holder.has) = (NodeId::NONE, None);
+        }
         // What waits to be sent to it would not arrive.
         self.effects.retain(|effect| !matches!(effect, Effect::Send(to, ..) if *to == peer));
         let there = self.live.iter_mut().filter(|(_, flow)| flow.is_at(peer)).map(|(id, flow)| {

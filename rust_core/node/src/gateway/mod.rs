@@ -21,10 +21,11 @@
 //! ```text
 //! flows    what is sent, and how far it is     wire     messages between nodes
 //! leaving  leaders that are lost               parts    messages cut for frames
-//! inputs   what goes in and comes out
+//! inputs   what goes in and comes out          holders  leaders that have locks of transactions
 //! ```
 
 mod flows;
+mod holders;
 mod inputs;
 mod leaving;
 mod parts;
@@ -33,29 +34,25 @@ pub mod wire;
 use std::collections::VecDeque;
 
 use phantom_base::{Error, GroupId, Map, Nanos, NodeId, NumberIndex, Set, Timestamp, sqlstate};
-use phantom_mvcc::Mode;
+
 use phantom_types::QueryMemory;
 
 pub use self::flows::Delivery;
 use self::flows::Flow;
-pub use self::inputs::{Context, Effect, Input, Leaders, News, Owner, Part, Start};
+use self::holders::Holder;
+pub use self::inputs::{
+    Context, Effect, Input, Leaders, News, Owner, Part, Start, Transaction, Written,
+};
 pub use self::parts::Parts;
-use crate::frame::Section;
+
 use crate::leader::unknown_outcome;
-use crate::leader::work::{FlowId, Fragment, ToLeader, Work};
+use crate::leader::work::{FlowId, Fragment, ToLeader, Visit, Work};
 use crate::replication::entry::TxnId;
 
 /// How long a statement waits while its group has no leader.
 pub const LEADER_WAIT_NS: Nanos = 10_000_000_000;
 /// How often waiting flows look for a leader, and sent ones whether theirs still leads.
 pub const LOOK_AGAIN_NS: Nanos = 10_000_000;
-
-/// The leader that was given the last statement of a transaction.
-struct Holder {
-    leader: NodeId,
-    /// The revision of what the transaction has written that it has.
-    has: Option<u64>,
-}
 
 /// All flows of a node.
 pub struct Gateway {
@@ -70,7 +67,9 @@ pub struct Gateway {
     /// Flows that are at no leader.
     waiting: Set<FlowId>,
     /// Who may hold locks of a transaction.
-    transactions: Map<TxnId, Holder>,
+    transactions: Map<(TxnId, GroupId), Holder>,
+    /// How many transactions of sessions have committed with one entry.
+    commits: u64,
     /// Plans that a peer has been sent since its link came up.
     sent_plans: Map<NodeId, Set<u128>>,
     effects: VecDeque<Effect>,
@@ -89,6 +88,7 @@ impl Gateway {
             by_owner: Map::new(),
             next_flow: 1,
             given: 0,
+            commits: 0,
             waiting: Set::new(),
             transactions: Map::new(),
             sent_plans: Map::new(),
@@ -97,6 +97,16 @@ impl Gateway {
             check_leaders: 0,
             memory,
         }
+    }
+
+    /// This node.
+    pub fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// How many transactions of sessions have committed with one entry.
+    pub fn commits(&self) -> u64 {
+        self.commits
     }
 
     /// How many flows have not ended.
@@ -146,9 +156,20 @@ impl Gateway {
             Input::Taken(owner, bytes) => self.taken(owner, bytes),
             Input::Cancel(owner) => self.cancel(owner),
             Input::AskToCancel(owner) => self.ask_to_cancel(owner),
-            Input::End(group, txn) => self.end(group, txn),
-            Input::Leave(group, txn, locks) => self.leave(group, txn, locks),
-            Input::Undo(group, txn, from) => self.undo(context, (group, txn), from),
+            Input::End(txn) => self.end(txn, |_| true),
+            Input::EndExcept(txn, groups) => self.end(txn, |group| !groups.contains(&group)),
+            Input::Forget(group, txn) => {
+                let leader = context.leaders.leader(group);
+                if leader == self.node || context.leaders.is_connected(leader) {
+                    self.tell_leader(leader, group, ToLeader::Forget(group, txn));
+                }
+            }
+            Input::Leave(group, txn, locks) => {
+                if let Some(holder) = self.transactions.get(&(txn, group)) {
+                    self.tell_leader(holder.leader, group, ToLeader::Leave(group, txn, locks));
+                }
+            }
+            Input::Undo(txn, from) => self.undo(context, txn, from),
             Input::PeerGone(peer) => self.peer_gone(context, peer),
             Input::Time => self.look(context),
         }
@@ -163,7 +184,13 @@ impl Gateway {
         let fragment = Fragment::autocommit(group, txn, catalog_version, work);
         let mut fragment = Fragment { pid, held, lock_timeout_ms, staleness, ..fragment };
         if let Some(Part { txn: _, level, read_ts, intents, finish, overlay, grant }) = part {
-            fragment = Fragment { level, read_ts, intents, finish, overlay, grant, ..fragment };
+            let visit = match self.receipt(txn, group) {
+                _ if context.leaders.named_by_all() & crate::SHARDS == 0 => Visit::Untracked,
+                Some(_) => Visit::Again,
+                None => Visit::First,
+            };
+            fragment =
+                Fragment { level, read_ts, intents, finish, overlay, grant, visit, ..fragment };
         }
         let flow = Flow::new(owner, fragment, context.now + LEADER_WAIT_NS, memory);
         let id = self.next_flow;
@@ -183,36 +210,9 @@ impl Gateway {
         txn_id(self.node, leaders.hlc(), self.given)
     }
 
-    /// Lets whoever may hold locks of a transaction know that it has ended.
-    fn end(&mut self, group: GroupId, txn: TxnId) {
-        let Some(Holder { leader, .. }) = self.transactions.remove(&txn) else { return };
-        self.tell_holder(leader, group, ToLeader::End(group, txn));
-    }
-
-    fn leave(&mut self, group: GroupId, txn: TxnId, locks: Vec<(Vec<u8>, Option<Mode>)>) {
-        let Some(Holder { leader, .. }) = self.transactions.get(&txn) else { return };
-        self.tell_holder(*leader, group, ToLeader::Leave(group, txn, locks));
-    }
-
     /// The name that the next flow gets; later ones are greater.
     pub fn next_flow(&self) -> FlowId {
         self.next_flow
-    }
-
-    /// A leader of an older release is not told, and keeps the locks until the end.
-    fn undo(&mut self, context: Context<'_>, (group, txn): (GroupId, TxnId), from: FlowId) {
-        let Some(Holder { leader, .. }) = self.transactions.get(&txn) else { return };
-        if context.leaders.named_by_all() & crate::SAVEPOINTS != 0 {
-            self.tell_holder(*leader, group, ToLeader::Undo(group, txn, from));
-        }
-    }
-
-    fn tell_holder(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
-        self.effects.push_back(if leader == self.node {
-            Effect::Here(group, message)
-        } else {
-            Effect::Send(leader, Section::Requests, wire::encode_to_leader(&message, false))
-        });
     }
 
     /// Sends what waited, where a leader is known now; gives up what waited too long.
@@ -250,8 +250,8 @@ impl Gateway {
             self.say(id, ToLeader::Cancel(id));
             self.waiting.remove(&id);
             let flow = self.live.remove(&id).expect("owners have live flows");
-            if let Work::Commit(_) = flow.fragment.work {
-                self.end(flow.fragment.group, flow.fragment.txn);
+            if flow.fragment.work.ends_transaction() {
+                self.end(flow.fragment.txn, |group| group == flow.fragment.group);
             }
         }
         self.effects.retain(|effect| !matches!(effect, Effect::Tell(to, _) if *to == owner));
@@ -265,18 +265,17 @@ impl Gateway {
     fn finish(&mut self, id: FlowId, news: News) {
         self.waiting.remove(&id);
         if let Some(flow) = self.live.remove(&id) {
-            match (&flow.fragment.work, &news) {
-                // It may not have come to who has its locks.
-                (Work::Commit(_), News::Failed(_)) => {
-                    self.end(flow.fragment.group, flow.fragment.txn);
-                }
-                (Work::Commit(_), _) => {
-                    self.transactions.remove(&flow.fragment.txn);
-                }
+            let (txn, group) = (flow.fragment.txn, flow.fragment.group);
+            let has_committed = matches!(news, News::Finished(_, commit) if flow.is_write && commit > Timestamp::MIN);
+            self.commits += u64::from(has_committed && matches!(flow.owner, Owner::Session(..)));
+            match (flow.fragment.work.ends_transaction(), &news) {
+                // It may not have reached the leader that has its locks.
+                (true, News::Failed(_)) => self.end(txn, |of| of == group),
+                (true, _) => drop(self.transactions.remove(&(txn, group))),
                 (_, News::Kept(kept)) => {
                     // The leader has done with its copy what its transaction does with this one.
                     let revision = flow.fragment.overlay.revision() + kept.writes.len() as u64;
-                    if let Some(holder) = self.transactions.get_mut(&flow.fragment.txn) {
+                    if let Some(holder) = self.transactions.get_mut(&(txn, group)) {
                         holder.has = Some(revision);
                     }
                 }

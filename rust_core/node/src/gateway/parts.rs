@@ -12,7 +12,7 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
-use phantom_base::{Map, NodeId};
+use phantom_base::{Map, NodeId, Timestamp};
 use phantom_types::Share;
 
 use super::flows::too_large;
@@ -45,8 +45,20 @@ impl Parts {
         Self { memory, ..Self::default() }
     }
 
-    /// Queues a message for a peer.
-    pub fn push(&mut self, peer: NodeId, section: Section, message: &[u8]) {
+    /// Queues a message for a peer, in an envelope if there is a stamp.
+    pub fn push(
+        &mut self,
+        peer: NodeId,
+        section: Section,
+        stamp: Option<Timestamp>,
+        message: &[u8],
+    ) {
+        if stamp.is_some() {
+            let mut whole = Vec::with_capacity(REPLY_HEAD_BYTES + message.len());
+            wire::envelope::begin(stamp, &mut whole);
+            whole.extend_from_slice(message);
+            return self.push(peer, section, None, &whole);
+        }
         assert!(message.len() <= MESSAGE_BYTES_MAX, "its receiver would close the link");
         let queue = self.waiting.entry(peer).or_default();
         let count = message.len().div_ceil(PART_BYTES).max(1);
@@ -62,19 +74,26 @@ impl Parts {
     }
 
     /// Queues a leader's reply; one that is too large to travel is replaced by its error (54000).
-    pub fn push_reply(&mut self, gateway: NodeId, flow: FlowId, reply: &Reply) {
+    pub fn push_reply(
+        &mut self,
+        gateway: NodeId,
+        flow: FlowId,
+        stamp: Option<Timestamp>,
+        reply: &Reply,
+    ) {
         let rows = if let Reply::Rows(rows) = reply { rows.size_bytes() } else { 0 };
         // Most are one part, which is written where it stays.
         let mut part = Vec::with_capacity(1 + REPLY_HEAD_BYTES + rows);
         part.push(FIRST | LAST);
+        wire::envelope::begin(stamp, &mut part);
         wire::append_reply(flow, reply, &mut part);
         let (_, message) = part.split_at(1);
         if message.len() > MESSAGE_BYTES_MAX {
             let error = too_large("answer", message.len());
             let message = wire::encode_reply(flow, &Reply::Failed(error));
-            self.push(gateway, Section::Replies, &message);
+            self.push(gateway, Section::Replies, stamp, &message);
         } else if message.len() > PART_BYTES {
-            self.push(gateway, Section::Replies, message);
+            self.push(gateway, Section::Replies, None, message);
         } else {
             self.memory.count(self.memory.held() + part.len());
             self.waiting.entry(gateway).or_default().push_back((Section::Replies, part));

@@ -8,6 +8,7 @@ use phantom_sql::execute::{StepBudget, StoredRow};
 use phantom_sql::point::Touched;
 use phantom_types::{QueryMemory, SequenceNews, Share};
 
+use super::commit::bound_to;
 use super::point::{Evaluated, PointJob};
 use super::rows::{self, Wanted};
 use super::sequences::{Aside, Calls};
@@ -19,6 +20,7 @@ use super::transactions::snapshots::StorageCheck;
 use super::work::{
     Advisory, AdvisoryAsk, Expected, Origin, Query, RowPut, RowSpan, Rows, SystemRows, Work,
 };
+use super::work::{Prepare, ShardWork};
 use super::{Context, point};
 use crate::replication::entry::BoundTable;
 
@@ -45,6 +47,10 @@ pub struct Active {
     pub repeats: u32,
     /// Intents that it has written and its transaction does not have yet, or that it commits.
     pub intents: Vec<Timestamp>,
+    /// Set if the commit is one part of a commit across groups.
+    pub prepare: Option<Box<Prepare>>,
+    /// Whether a read has waited for a prepared part, and takes a new timestamp for that once.
+    pub has_met_prepared: bool,
     /// What it has written over rows that lie at its gateway.
     pub kept: Vec<(Vec<u8>, Own)>,
     /// Bytes of rows that may still be sent.
@@ -79,6 +85,8 @@ impl Active {
             is_cancelled: false,
             cancelled: None,
             repeats: 0,
+            prepare: None,
+            has_met_prepared: false,
             intents: Vec::new(),
             kept: Vec::new(),
             credit: CREDIT_BYTES,
@@ -121,6 +129,7 @@ pub enum Job {
     /// The commit of what lies over the group's rows, bound to these tables.
     Commit(Vec<BoundTable>),
     Advisory(Advisory),
+    Shard(ShardWork),
 }
 
 /// The reason why a query cannot start yet.
@@ -149,6 +158,8 @@ impl Job {
             }
             Work::Commit(tables) => Job::Commit(tables),
             Work::Advisory(advisory) => Job::Advisory(advisory),
+            Work::Shard(ShardWork::Prepare(prepare)) => Job::Commit(prepare.tables),
+            Work::Shard(work) => Job::Shard(work),
             Work::Locks | Work::Ask(_) => unreachable!("it is answered at once"),
             Work::Query(query) if context.shared.lacks_catalog_of(&query, catalog_version, own) => {
                 Job::OfNewer(query)
@@ -166,7 +177,8 @@ impl Job {
             | Self::ReadRows(_)
             | Self::OfNewer(_)
             | Self::Blocked(..)
-            | Self::WantsValues(..) => false,
+            | Self::WantsValues(..)
+            | Self::Shard(_) => false,
         }
     }
 
@@ -179,6 +191,9 @@ impl Job {
             }
             Self::Point(job) => job.latched_keys(),
             Self::Steps(job) => job.latched_keys(),
+            Self::Shard(ShardWork::Apply(apply, _)) => {
+                apply.compared().map(|(key, mode)| (key.clone(), mode)).collect()
+            }
             Self::WriteRows(puts) => {
                 let modes = puts.iter().map(|put| match put.expected {
                     Expected::Held(_) => Mode::KeyShare,
@@ -194,7 +209,8 @@ impl Job {
             | Self::OfNewer(_)
             | Self::Blocked(..)
             | Self::WantsValues(..)
-            | Self::Advisory(_) => Vec::new(),
+            | Self::Advisory(_)
+            | Self::Shard(_) => Vec::new(),
         }
     }
 
@@ -217,12 +233,22 @@ impl Job {
         }
     }
 
+    /// The stored tables whose schema keys must stay as they are.
+    pub fn bound_tables(&self) -> Vec<BoundTable> {
+        match self {
+            Self::Commit(tables) => tables.clone(),
+            Self::Shard(ShardWork::Apply(apply, _)) => apply.tables.clone(),
+            job => bound_to(job.tables()),
+        }
+    }
+
     /// What it reads at a timestamp, if it does.
     pub fn reads(&self) -> Option<Reads> {
         Some(match self {
             Self::Point(job) => Reads::Keys(job.full_keys()),
             Self::Steps(job) => job.reads(),
             Self::ReadRows(spans) => rows::reads(spans),
+            Self::Shard(ShardWork::Fence(fence)) => fence.span(),
             _ => return None,
         })
     }
@@ -247,6 +273,8 @@ pub enum Stage {
     Latches,
     /// For a transaction that has written rows which it wants, with these intents.
     Intents(Timestamp),
+    /// For a prepared part that holds a lock which it would otherwise refuse to wait for.
+    Prepared,
     /// For values of a sequence.
     Values,
     /// A worker has it.

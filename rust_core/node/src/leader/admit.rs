@@ -10,6 +10,7 @@ use phantom_types::Share;
 
 use super::active::{Blocker, Fetch, Job, Stage, Task, Worked};
 use super::rows::{self, Wanted};
+use super::shards::lost_registration;
 use super::shared::stale_schema;
 use super::transactions::advisory::lost_advisory_locks;
 use super::transactions::locks::not_available;
@@ -17,6 +18,7 @@ use super::transactions::schema::WRITER;
 use super::transactions::snapshots::StorageCheck;
 use super::turns::cancelled;
 use super::work::Level;
+use super::work::{Advisory, AdvisoryAsk, ShardWork};
 use super::{Context, Effect, GroupLeader, Refusal, RequestId, point};
 
 impl GroupLeader {
@@ -31,7 +33,22 @@ impl GroupLeader {
         }
         let (snapshot, has_snapshot) = (active.scope.read_ts, active.scope.has_snapshot());
         let has_snapshot = has_snapshot && active.scope.keeps();
-        if let Some(at) = snapshot.filter(|_| has_snapshot)
+        let reads_rows = !matches!(active.job, Job::WriteRows(_) | Job::Advisory(_));
+        match &active.job {
+            Job::Shard(_) => return self.begin_shard_work(context, request),
+            Job::Point(job) if job.is_outside(crate::catalog::set_of_group(group)) => {
+                return self.fail(context, request, misrouted());
+            }
+            Job::Steps(job) if job.tables().iter().any(|table| table.is_distributed()) => {
+                return self.fail(context, request, misrouted());
+            }
+            // The snapshot may come from another node's clock.
+            _ if snapshot.is_some_and(|at| !context.replica.observe(at)) => {
+                return self.send_away(context, request);
+            }
+            _ => {}
+        }
+        if let Some(at) = snapshot.filter(|_| has_snapshot && reads_rows)
             && !self.take_snapshot(context, request, at)
         {
             self.fail(context, request, snapshot_too_old());
@@ -85,6 +102,7 @@ impl GroupLeader {
         request: RequestId,
         refusal: Refusal,
     ) {
+        self.note_logged(request, false);
         match refusal {
             Refusal::NotLeader => self.send_away(context, request),
             Refusal::NoRoom(room) => self.no_room(context, request, &room),
@@ -94,7 +112,9 @@ impl GroupLeader {
 
     /// Parks a request until a blocker has gone.
     pub(super) fn block(&mut self, context: &mut Context<'_>, request: RequestId, on: Blocker) {
-        if self.term.is_none() || self.has_lost_its_transaction(request) {
+        // Locks that are taken before the prepared parts are restored could conflict with theirs.
+        let is_early = !self.is_ready && matches!(on, Blocker::Schema(_));
+        if self.term.is_none() || is_early || self.has_lost_its_transaction(request) {
             return self.outlived(context, request);
         }
         self.get(request).stage = Stage::Blocked;
@@ -120,7 +140,7 @@ impl GroupLeader {
         let active = self.get(request);
         active.waits_until = None;
         match active.job {
-            Job::Steps(_) => self.draw_values(context, request),
+            Job::Steps(_) | Job::Shard(_) => self.draw_values(context, request),
             _ => self.start_query(context, request, Ok(())),
         }
     }
@@ -161,6 +181,11 @@ impl GroupLeader {
         stamp: Timestamp,
         term: Term,
     ) {
+        if !self.is_ready && context.shared.horizon.has_prepared(self.group) {
+            // Any barrier of this term proves what its first one does, and no read may pass a prepared part.
+            self.became_ready(context, term);
+        }
+        let has_prepared = !self.shards.prepared.is_empty();
         let active = self.get(request);
         match std::mem::replace(&mut active.stage, Stage::Barrier) {
             Stage::Confirm(result) if active.latched_in == Some(term) => {
@@ -185,15 +210,41 @@ impl GroupLeader {
                 // A snapshot is read as it was, whatever the barrier says of now.
                 let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
                 let at = snapshot.unwrap_or(stamp);
-                self.note_reads(request, &reads);
+                let until = if let Job::Shard(ShardWork::Fence(fence)) = &active.job {
+                    fence.at
+                } else {
+                    self.note_reads(request, &reads);
+                    // A prepared schema change above the snapshot may be in the catalog already.
+                    if has_prepared { stamp } else { at }
+                };
                 let reads = self.with_schema_changes(request, reads);
-                if self.admissions.read(request, &reads, at) {
+                if self.admissions.read(request, &reads, until) {
                     self.read(context, request, at, term, Some(reads));
                 } else {
-                    self.get(request).stage = Stage::InFlight(at, term);
+                    let active = self.get(request);
+                    let is_own_stamp = snapshot.is_none() && !matches!(active.job, Job::Shard(_));
+                    active.has_met_prepared =
+                        has_prepared && is_own_stamp && !active.has_met_prepared;
+                    active.stage = Stage::InFlight(at, term);
                 }
             }
             _ => panic!("a barrier was answered that nobody asked for"),
+        }
+    }
+
+    /// The commits that a read has waited for have ended. A commit across groups may have been acknowledged before
+    /// the read began and yet lie above its timestamp, so after one of those it takes a new timestamp, once.
+    pub(super) fn has_awaited_commits(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        stamp: Timestamp,
+        term: Term,
+    ) {
+        if self.get(request).has_met_prepared {
+            self.ask_barrier(context, request, Stage::Barrier);
+        } else {
+            self.read(context, request, stamp, term, None);
         }
     }
 
@@ -216,6 +267,9 @@ impl GroupLeader {
         if !self.has_locks_of(held) {
             self.fail(context, request, lost_advisory_locks());
             return;
+        }
+        if let Job::Shard(_) = self.get(request).job {
+            return self.fenced(context, request);
         }
         if !self.has_its_schema(context.shared, request) {
             // Its gateway and this node may both not have heard yet that a table was dropped.
@@ -258,6 +312,7 @@ impl GroupLeader {
             | Job::Blocked(..)
             | Job::WantsValues(..)
             | Job::SetAside(_)
+            | Job::Shard(_)
             | Job::Advisory(_) => {
                 unreachable!("it reads nothing")
             }
@@ -271,26 +326,58 @@ impl GroupLeader {
         } else if !self.is_ready {
             self.unready.push(request);
             self.get(request).stage = Stage::Ready;
+        } else if self.awaits_prepared(request) {
+            self.get(request).stage = Stage::Prepared;
+            self.shards.parked.push(request);
         } else if self.accompany(request) {
             self.advise(context, request);
+        } else if self.apply_of(request).is_some() {
+            self.lock_apply(context, request);
         } else {
             match self.taken_row(request) {
                 None => self.lock(context, request),
                 Some((WhenTaken::Skip, _)) => self.run_again(context, request),
-                Some((_, table)) => self.fail(context, request, not_available(&table)),
+                Some((_, table)) => self.fail(context, request, not_available(&table.name)),
             }
         }
+    }
+
+    /// Whether a request that would not wait for a lock meets a prepared part. It waits for that all the same: the
+    /// part's client may have been told of its commit, and expects its locks to be gone.
+    fn awaits_prepared(&self, request: RequestId) -> bool {
+        if self.shards.prepared.is_empty() {
+            return false;
+        }
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let is_impatient = match &active.job {
+            Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
+            Job::Shard(ShardWork::Apply(apply, waits)) => {
+                !waits || apply.locks.iter().any(|lock| lock.taken != WhenTaken::Wait)
+            }
+            _ => self.taken_row(request).is_some(),
+        };
+        is_impatient && self.is_held_by_prepared(&active.job.latched_keys(&active.overlay))
     }
 
     pub(super) fn lock(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = self.get(request);
         active.stage = Stage::Latches;
         let mut wanted = active.job.latched_keys(&active.overlay);
-        let owner = active.scope.owner;
+        let (owner, held, is_prepare) =
+            (active.scope.owner, active.scope.held, active.prepare.is_some());
+        let set = self.set().to_be_bytes();
+        if !wanted.iter().all(|(key, _)| key.starts_with(&set)) {
+            return self.fail(context, request, misrouted());
+        }
         self.expect_rows(request, &mut wanted);
-        wanted.extend(self.schema_locks(context.shared, request));
+        wanted.extend(self.schema_locks(request));
+        if is_prepare {
+            // The session's advisory locks must outlast this leader until the other groups have committed.
+            wanted.extend(self.advisory_locks_of(held));
+        }
         match self.admissions.lock(request, owner, wanted) {
             Asked::Held => self.latched(context, request),
+            Asked::Waits if is_prepare => self.fail(context, request, lost_registration()),
             Asked::Waits => self.begin_to_wait(context, request),
             Asked::Deadlock => self.fail(context, request, deadlock()),
         }
@@ -390,6 +477,7 @@ impl GroupLeader {
             Job::WriteRows(_) => self.rows_checked(context, request, &found),
             Job::Commit(_) => self.commit_checked(context, request, &found),
             Job::SetAside(_) => self.set_aside(context, request, &found),
+            Job::Shard(_) => self.apply_checked(context, request, &found),
             Job::ReadRows(_)
             | Job::OfNewer(_)
             | Job::Blocked(..)
@@ -449,4 +537,9 @@ pub(super) fn deadlock() -> Error {
             "The transaction would wait for one that waits for it, if only through others.",
         )
         .with_hint("Nothing of it is done; the transaction might succeed if retried.")
+}
+
+/// A gateway has sent keys of another group.
+fn misrouted() -> Error {
+    Error::internal("a request has reached a group that does not hold its rows")
 }

@@ -16,8 +16,10 @@ use super::storage::whole_key;
 use super::transactions::locks::lost_locks;
 use super::work::Grant;
 use super::{Context, Effect, GroupLeader, RequestId};
-use crate::catalog::own_objects;
+
+use super::transactions::schema::schema_key_in;
 use crate::replication::entry::{BoundTable, NewEntry};
+use phantom_sql::system::NOBODYS;
 
 /// The largest entry of a transaction that is one entry, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 4 << 20;
@@ -33,29 +35,36 @@ impl<'a> Put<'a> {
         let row = write.row.as_deref().map(Cow::Borrowed);
         Self { key: whole_key(write), row }
     }
-
-    /// Whether it deletes, or writes to the catalog as DROP and TRUNCATE do.
-    fn adds_no_row(&self) -> bool {
-        let is_systems = |(relation, _): (RelationId, _)| relation.number < FIRST_USER_OID;
-        self.row.is_none() || RelationId::parse(&self.key).is_some_and(is_systems)
-    }
 }
 
-/// The tables that writes were bound to, as an entry names them.
+/// Whether a write deletes, or goes to the catalog as those of DROP and TRUNCATE do.
+pub fn adds_no_row(key: &[u8], has_row: bool) -> bool {
+    !has_row || RelationId::parse(key).is_some_and(|(of, _)| of.number < FIRST_USER_OID)
+}
+
+/// The stored tables that writes were bound to, as an entry names them.
 pub fn bound_to(tables: &[Arc<Table>]) -> Vec<BoundTable> {
-    let bound = |table: &Arc<Table>| BoundTable { oid: table.oid, version: table.version };
-    tables.iter().map(bound).collect()
+    let stored = tables.iter().filter(|table| table.colocation != NOBODYS);
+    stored.map(|table| BoundTable::of(table)).collect()
 }
 
-/// A row as its transaction keeps it, under its whole key.
-pub fn own_of(write: &RowWrite) -> (Vec<u8>, Own) {
+/// A write as its whole key, its row and the version that it was written over.
+pub type KeyedWrite<'a> = (Vec<u8>, Option<&'a [u8]>, Timestamp);
+
+/// A write under its whole key.
+pub fn keyed(write: &RowWrite) -> KeyedWrite<'_> {
     let seen = match write.seen {
         Seen::Nothing => Timestamp::MIN,
         Seen::Version(version) => version,
         Seen::Covered => COVERED,
     };
-    let row = write.row.as_deref().map(Arc::from);
-    (whole_key(write), Own { row, seen })
+    (whole_key(write), write.row.as_deref(), seen)
+}
+
+/// A row as its transaction keeps it, under its whole key.
+pub fn own_of(write: &RowWrite) -> (Vec<u8>, Own) {
+    let (key, row, seen) = keyed(write);
+    (key, Own { row: row.map(Arc::from), seen })
 }
 
 /// What nobody knows of a write whose leader was lost.
@@ -92,7 +101,7 @@ impl GroupLeader {
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        tables: &[Arc<Table>],
+        tables: &[BoundTable],
         puts: &[Put<'_>],
         answer: Answer,
     ) {
@@ -103,6 +112,12 @@ impl GroupLeader {
         if let Err(error) = self.check_schema(context.shared, request, tables) {
             self.prove(context, request, true, Err(error));
             return;
+        }
+        let has_intents = !self.get(request).intents.is_empty();
+        if self.shards.prepared.has_reader_of(puts.iter().map(|put| &put.key), has_intents) {
+            // That part may commit above this write, and its reads must hold until then.
+            self.look_again_later(request, Some(answer));
+            return self.shards.parked.push(request);
         }
         let Some(commit) = context.replica.tick() else {
             self.await_stamp(context, request, Some(answer));
@@ -126,13 +141,13 @@ impl GroupLeader {
                 };
             }
         };
-        let bound = bound_to(tables);
+
         let mut entry = if is_wide {
-            NewEntry::intents(active.scope.txn, &bound, write)
+            NewEntry::intents(active.scope.txn, tables, write)
         } else {
-            NewEntry::batch(active.scope.txn, &bound, write)
+            NewEntry::batch(active.scope.txn, tables, write)
         };
-        entry.is_removal = puts.iter().all(Put::adds_no_row);
+        entry.is_removal = puts.iter().all(|put| adds_no_row(&put.key, put.row.is_some()));
         let bytes = entry.body_bytes();
         let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
@@ -159,6 +174,7 @@ impl GroupLeader {
         writes: &[RowWrite],
         mut answer: Answer,
     ) {
+        let tables = &bound_to(tables);
         let active = self.get(request);
         let (keeps, has_intents) = (active.scope.keeps(), !active.intents.is_empty());
         if !keeps && writes.is_empty() && !has_intents {
@@ -173,7 +189,7 @@ impl GroupLeader {
             return;
         }
         if !writes.is_empty() && self.writes_intents(context, request, writes) {
-            self.write_intents(context, request, tables, writes, Some(answer));
+            self.write_intents(context, request, tables, writes.iter().map(keyed), Some(answer));
             return;
         }
         if let Err(error) = self.check_schema(context.shared, request, tables) {
@@ -192,6 +208,7 @@ impl GroupLeader {
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
+        let set = self.set();
         let active = self.get(request);
         let overlay = Arc::clone(&active.overlay);
         let here = active.latched_in.map(|term| Grant { term, owner: active.scope.owner });
@@ -199,14 +216,11 @@ impl GroupLeader {
         let has_lost_locks = active.scope.grant.is_some_and(|grant| here != Some(grant))
             && !mutant!("lost_locks_trusted");
         let Job::Commit(bound) = &active.job else { unreachable!("the caller matched the job") };
-        let own = match own_objects(&overlay) {
-            Ok(own) => own,
-            Err(error) => return self.fail(context, request, error),
-        };
-        let tables = context.shared.tables_of(bound, &own);
-        let is_current =
-            |tables: &Vec<_>| self.check_schema(context.shared, request, tables).is_ok();
-        let tables = tables.filter(is_current);
+        // The versions of schema keys that it has written itself are compared like those of rows.
+        let is_foreign = |table: &BoundTable| overlay.get(&schema_key_in(set, table.oid)).is_none();
+        let tables: Vec<BoundTable> = bound.iter().copied().filter(is_foreign).collect();
+        let is_prepare = active.prepare.is_some();
+        let tables = self.check_schema(context.shared, request, &tables).is_ok().then_some(tables);
         let version =
             |row: &Option<StoredRow>| row.as_ref().map_or(Timestamp::MIN, |row| row.version);
         let mut rows = overlay.compared().zip(found);
@@ -219,13 +233,15 @@ impl GroupLeader {
             }
             None => Err(changed_schema()),
             // It only locked, and holds them still.
-            Some(_) if overlay.is_empty() && !has_intents => {
+            Some(_) if overlay.is_empty() && !has_intents && !is_prepare => {
                 self.prove(context, request, true, Ok(Answer::default()));
                 return;
             }
+            Some(tables) if is_prepare && mutant!("reads_not_checked_at_prepare") => Ok(tables),
             Some(tables) => self.check_reads(request).map(|()| tables),
         };
         match checked {
+            Ok(tables) if is_prepare => self.prepare(context, request, &tables),
             Ok(tables) => {
                 let puts: Vec<Put<'_>> = overlay
                     .iter()
@@ -249,14 +265,19 @@ impl GroupLeader {
         answer: Option<Answer>,
     ) {
         phantom_base::mark!("a_write_waits_for_a_stamp");
+        self.look_again_later(request, answer);
+        self.unstamped.push(request);
+        context.shared.awaits_stamps = true;
+    }
+
+    /// Lets a write keep its latches, and look at its rows again when it is freed.
+    fn look_again_later(&mut self, request: RequestId, answer: Option<Answer>) {
         assert!(self.is_in_its_term(request), "latches are good for one leadership");
         let active = self.get(request);
         active.stage = Stage::Latches;
         if let (Job::Steps(job), Some(answer)) = (&mut active.job, answer) {
             job.hold_again(answer.rows);
         }
-        self.unstamped.push(request);
-        context.shared.awaits_stamps = true;
     }
 
     /// What a request writes to, in words.
@@ -272,6 +293,9 @@ impl GroupLeader {
         request: RequestId,
         outcome: Outcome,
     ) {
+        if self.vote_ended(context, request, outcome) {
+            return;
+        }
         let stage = std::mem::replace(&mut self.get(request).stage, Stage::Working);
         let (answer, commit) = match stage {
             Stage::Proposed(answer, commit) => (answer, commit),

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use phantom_base::{Error, GroupId, Nanos, NodeId, Term, Timestamp};
+use phantom_base::{Error, GroupId, LogIndex, Nanos, NodeId, Term, Timestamp};
 use phantom_mvcc::Mode;
 use phantom_raft::Outcome;
 
@@ -22,6 +22,8 @@ pub enum Input {
     Leave(TxnId, Vec<(Vec<u8>, Option<Mode>)>),
     /// One that goes on takes back what its flows have done, from this one on.
     Undo(TxnId, FlowId),
+    /// The outcome of a commit across groups may be deleted.
+    Forget(TxnId),
     /// A gateway wants no more. What is proposed goes on; how it ends is still told.
     Cancel(Origin),
     /// The link to a gateway is gone: nobody waits for its flows, and nothing of them is answered.
@@ -56,6 +58,7 @@ impl Input {
             ToLeader::End(_, txn) => Self::End(txn),
             ToLeader::Leave(_, txn, locks) => Self::Leave(txn, locks),
             ToLeader::Undo(_, txn, from) => Self::Undo(txn, from),
+            ToLeader::Forget(_, txn) => Self::Forget(txn),
         }
     }
 }
@@ -96,6 +99,12 @@ pub trait Replica {
     fn leader(&self, group: GroupId) -> NodeId;
     /// Monotonic time.
     fn now(&self) -> Nanos;
+    /// Merges a stamp into the clock; false if it is too far ahead.
+    fn observe(&mut self, stamp: Timestamp) -> bool;
+    /// The last index that is applied of a group.
+    fn applied(&self, group: GroupId) -> LogIndex;
+    /// Whether the cluster has shards.
+    fn has_shards(&self) -> bool;
 }
 
 /// What a step works with beside its input.
@@ -109,6 +118,11 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// A stamp whose lowest bit is `parity`.
+    pub(super) fn tick_with_parity(&mut self, parity: u64) -> Option<Timestamp> {
+        std::iter::from_fn(|| self.replica.tick()).find(|stamp| stamp.0 & 1 == parity)
+    }
+
     pub(super) fn reply(&mut self, origin: Origin, reply: Reply) {
         if origin.gateway != NodeId::NONE {
             self.effects.push_back(Effect::Reply(origin, reply));

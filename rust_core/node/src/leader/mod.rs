@@ -32,7 +32,7 @@
 //! turns     leadership and gateways that    commit   from writes to an entry, and its end
 //!           come and go                     rows     rows and system rows; storage reads them
 //! sequences what `nextval` returns          transactions  locks, snapshots, what was read
-//! inputs    what goes in and comes out
+//! inputs    what goes in and comes out      shards   statements and commits that span groups
 //! ```
 
 mod active;
@@ -43,6 +43,7 @@ mod point;
 mod room;
 mod rows;
 mod sequences;
+mod shards;
 mod shared;
 mod steps;
 mod storage;
@@ -57,22 +58,34 @@ use phantom_mvcc::Admissions;
 use phantom_raft::Outcome;
 
 use crate::replication::entry::TxnId;
+pub(crate) use active::CREDIT_BYTES;
 use active::{Active, Answer, Job, Stage};
 pub use active::{Task, Turn, Worked};
+pub(crate) use commit::own_of;
 pub use commit::{ENTRY_BYTES_MAX, unknown_outcome};
 pub use inputs::{Context, Effect, Input, Refusal, Replica};
+pub(crate) use point::hidden_keys;
 pub use room::{FullDisk, NoRoom};
+use shards::Shards;
+pub(crate) use shards::lost_registration;
+pub(crate) use shared::stale_schema;
 pub use shared::{PLAN_BYTES_MAX, Shared, is_stale_schema};
+pub(crate) use steps::{Progress, REPEATS_MAX, Running, Stepped, too_much_returned, write_modes};
+pub(crate) use storage::{GroupStorage, TakenRows, whole_key_of};
 use transactions::advisory::lost_advisory_locks;
 pub use transactions::commits::Commits;
 use transactions::commits::Ended;
 use transactions::intents::GivenUp;
 use transactions::locks::lost_locks;
+pub(crate) use transactions::locks::mode_of;
 pub use transactions::outcomes::expired as expired_outcomes;
-pub use transactions::schema::schema_key;
+pub(crate) use transactions::schema::WRITER;
+pub use transactions::schema::schema_key_in;
+pub(crate) use transactions::snapshots::{StorageCheck, changed_reads};
 use transactions::{OWNERS, Recent, Scope, Transaction};
 pub use turns::cancelled;
 use work::{ANY_TERM, Finish, Fragment, Kept, Level, Origin, Reply, Work};
+use work::{ShardWork, Visit};
 
 /// The number of a request, which no other request of this node has; its token in replication.
 pub use phantom_mvcc::RequestId;
@@ -82,6 +95,8 @@ pub const READY: RequestId = 1 << 62;
 
 /// What the aborts of intents are proposed with.
 pub const ABORTS: RequestId = READY + 1;
+/// The token of entries that only delete outcomes. Nobody waits for them.
+pub const FORGETS: RequestId = READY + 2;
 
 /// The leader of a group, while there is anything to lead. It outlives a leadership: what is in
 /// flight holds its latches until its end is known.
@@ -107,6 +122,7 @@ pub struct GroupLeader {
     /// Requests that wait for values, by sequence.
     awaiting_values: Map<u32, Vec<RequestId>>,
     given_up: GivenUp,
+    shards: Shards,
 }
 
 impl GroupLeader {
@@ -127,12 +143,18 @@ impl GroupLeader {
             deadlines: Set::new(),
             awaiting_values: Map::new(),
             given_up: GivenUp::default(),
+            shards: Shards::default(),
         }
     }
 
     /// Whether this node leads the group.
     pub fn leads(&self) -> bool {
         self.term.is_some()
+    }
+
+    /// The set whose rows it holds.
+    fn set(&self) -> u32 {
+        crate::catalog::set_of_group(self.group)
     }
 
     /// Whether there is nothing left to lead or to end: it may be dropped.
@@ -159,6 +181,7 @@ impl GroupLeader {
             Input::End(txn) => self.end_transaction(txn),
             Input::Leave(txn, locks) => self.leave_locks(txn, &locks),
             Input::Undo(txn, from) => self.undo(txn, from),
+            Input::Forget(txn) => self.forget(context, txn),
             Input::GatewayGone(gateway) => self.gateway_gone(context, gateway),
             Input::Led(term) => self.led(context, term),
             Input::Lost => self.lost(context),
@@ -168,7 +191,10 @@ impl GroupLeader {
             }
             Input::Refused(ABORTS, _) => self.aborts_ended(context, false),
             Input::Stamps => self.freed.extend(std::mem::take(&mut self.unstamped)),
-            Input::Time(now) => self.look_at_time(context, now),
+            Input::Time(now) => {
+                self.look_at_time(context, now);
+                self.tidy(context, now);
+            }
             Input::Open(request, ..)
             | Input::Ended(request, _)
             | Input::Refused(request, _)
@@ -182,6 +208,7 @@ impl GroupLeader {
             Input::Worked(request, worked) => self.worked(context, request, worked),
         }
         self.go_on(context);
+        self.keep_house(context);
     }
 
     /// Takes work of a gateway.
@@ -200,10 +227,17 @@ impl GroupLeader {
         if self.has_lost_intents(&fragment) {
             return context.reply(origin, Reply::Failed(lost_locks()));
         }
+        let prepare = match &fragment.work {
+            Work::Shard(ShardWork::Prepare(prepare)) => Some(prepare.clone()),
+            _ => None,
+        };
+        if prepare.as_ref().is_some_and(|it| self.receipt_of(fragment.txn) != Some(it.receipt)) {
+            return context.reply(origin, Reply::Failed(lost_registration()));
+        }
         let Some(overlay) = self.written_before(&fragment) else {
             return context.reply(origin, Reply::NeedPlan);
         };
-        let Fragment { grant, held, lock_timeout_ms, pid, .. } = fragment;
+        let Fragment { grant, held, lock_timeout_ms, pid, visit, .. } = fragment;
         let Fragment { txn, level, read_ts, intents, finish, known, budget, mut work, .. } =
             fragment;
         if let Work::Query(query) = &mut work
@@ -246,9 +280,18 @@ impl GroupLeader {
             mark: 0,
             staleness,
         };
-        let part = (self.enter(scope, origin, commits), overlay);
+        let wants_receipt = match visit {
+            Visit::Untracked => false,
+            Visit::First => true,
+            Visit::Again => !self.transactions.contains_key(&txn),
+        };
+        let part = (self.enter(scope, origin, (commits, visit)), overlay);
+        if let Some(receipt) = self.receipt_of(txn).filter(|_| wants_receipt && !commits) {
+            context.reply(origin, Reply::Registered(receipt));
+        }
         let mut active = Active::new(origin, part, job, budget, statement, &context.shared.memory);
-        (active.lock_timeout_ms, active.intents) = (lock_timeout_ms, committed);
+        (active.lock_timeout_ms, active.intents, active.prepare) =
+            (lock_timeout_ms, committed, prepare);
         self.active.insert(request, Box::new(active));
         self.by_origin.insert(origin, request);
         self.begin(context, request);
@@ -388,7 +431,10 @@ impl GroupLeader {
             match active.stage {
                 Stage::Latches => self.latched(context, next),
                 Stage::Intents(at) => self.has_waited(context, next, at),
-                Stage::InFlight(stamp, term) => self.read(context, next, stamp, term, None),
+                Stage::InFlight(stamp, term) => {
+                    self.has_awaited_commits(context, next, stamp, term)
+                }
+                Stage::Prepared => self.latch(context, next),
                 Stage::Blocked => self.unblocked(context, next),
                 Stage::Values => self.draw_values(context, next),
                 _ => {}

@@ -20,12 +20,12 @@ use super::rows::rows_for;
 use super::sequences::{Calls, see_sequences};
 use super::shared::stale_schema;
 use super::steps::StepsJob;
-use super::storage::{relation_of, whole_key};
+use super::storage::{whole_key, whole_key_of};
 use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key};
 use super::transactions::snapshots::StorageCheck;
 use super::work::{Call, Level, Query};
-use super::{Context, ENTRY_BYTES_MAX, GroupLeader, RequestId};
+use super::{Context, ENTRY_BYTES_MAX, GroupLeader, Replica, RequestId};
 
 /// A point plan with its values and what it touches.
 #[derive(Clone)]
@@ -119,9 +119,16 @@ impl PointJob {
         let own = self.mode();
         let places = self.plan().places(&self.touched);
         let locked = |(table, key, refers): (&Arc<Table>, &Vec<u8>, bool)| {
-            (relation_of(table).key(key), if refers { Mode::KeyShare } else { own })
+            (whole_key_of(table, key), if refers { Mode::KeyShare } else { own })
         };
         places.map(locked).collect()
+    }
+
+    /// Whether it touches a key outside a set.
+    pub fn is_outside(&self, set: u32) -> bool {
+        self.plan()
+            .places(&self.touched)
+            .any(|(table, key, _)| table.is_distributed() && table.set_of(key) != set)
     }
 
     /// How a new row locks one that is in its way.
@@ -203,12 +210,14 @@ pub(super) fn query_job(
     let Some(planned) = context.shared.planned(&call, own, database)? else { return Ok(None) };
     // A statement that scans locks its rows afterwards, but must see the rows of whoever holds its table.
     let scans_first = !is_point && planned.takes_locks();
-    let closed = planned.tables.iter().find(|table| scans_first && locks.is_closed(table));
+    let closed = planned.tables.iter().find(|table| scans_first && locks.is_closed(table.oid));
     let blocker = match closed {
         Some(table) => Some(Blocker::Schema(schema_key(table))),
-        None => see_sequences(context.shared, &planned, (own, database), locks)?,
+        None => see_sequences(context.shared, &planned.sequences, own, locks)?,
     };
-    let hidden_keys = match blocker.map_or_else(|| hidden_keys(context, &planned), Err) {
+    let keys =
+        || hidden_keys(context.shared.node(), context.replica, &planned).ok_or(Blocker::Clock);
+    let hidden_keys = match blocker.map_or_else(keys, Err) {
         Ok(keys) => keys,
         Err(blocker) => {
             let query = Query { is_point, call, eval, defers };
@@ -261,21 +270,18 @@ pub(super) fn query_job(
     Ok(Some(Job::Point(job)))
 }
 
-/// Row ids for an INSERT into a table without a key: this node and its clock.
-fn hidden_keys(
-    context: &mut Context<'_>,
+/// Row ids for an INSERT into a table without a key: this node and its clock. `None` while the
+/// clock cannot issue stamps.
+pub fn hidden_keys(
+    node: NodeId,
+    replica: &mut dyn Replica,
     planned: &Planned,
-) -> std::result::Result<Vec<[u8; 12]>, Blocker> {
-    let Command::Insert(insert) = &planned.query.command else { return Ok(Vec::new()) };
+) -> Option<Vec<[u8; 12]>> {
+    let Command::Insert(insert) = &planned.query.command else { return Some(Vec::new()) };
     if planned.tables.first().is_none_or(|table| !table.primary_key.is_empty()) {
-        return Ok(Vec::new());
+        return Some(Vec::new());
     }
-    let mut keys = Vec::with_capacity(insert.rows.len());
-    for _ in &insert.rows {
-        let stamp = context.replica.tick().ok_or(Blocker::Clock)?;
-        keys.push(hidden_key(context.shared.node(), stamp));
-    }
-    Ok(keys)
+    insert.rows.iter().map(|_| Some(hidden_key(node, replica.tick()?))).collect()
 }
 
 impl GroupLeader {

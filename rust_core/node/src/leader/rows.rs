@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Timestamp};
 use phantom_lsm::Cached;
-use phantom_mvcc::key::RelationId;
+use phantom_mvcc::key::{FIRST_SET, RelationId};
 use phantom_mvcc::{Own, Reader, Reads, Seen, View};
 use phantom_sql::catalog::Object;
 use phantom_sql::execute::StoredRow;
@@ -223,7 +223,9 @@ impl GroupLeader {
         // commit. The grant makes the commit fail if a new leader has let writers in.
         let changes_schema = |(put, found): (&RowPut, &Option<StoredRow>)| {
             let relation = relation(put.relation);
-            relation == RelationId::schema(relation.set) && found.is_some() && put.value.is_some()
+            // A key that leaves a shard guards the copy of its rows to their new place.
+            let is_guard = put.value.is_some() || relation.set > FIRST_SET;
+            relation == RelationId::schema(relation.set) && found.is_some() && is_guard
         };
         let locks_rows = puts.iter().any(is_held) || puts.iter().zip(found).any(changes_schema);
         let now = if puts.iter().any(|put| put.expected == Expected::Unused) {

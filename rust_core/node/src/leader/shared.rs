@@ -5,7 +5,7 @@ use phantom_base::{Clock, Error, NodeId, Result, SeededRandom, sqlstate};
 use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
 use phantom_sql::bound::codec;
-use phantom_sql::catalog::{CatalogSnapshot, Table};
+use phantom_sql::catalog::CatalogSnapshot;
 use phantom_sql::statement::Planned;
 use phantom_types::QueryMemory;
 
@@ -14,8 +14,8 @@ use super::transactions::commits::Commits;
 use super::work::{Call, Query};
 use super::{ENTRY_BYTES_MAX, RequestId};
 use crate::cache::{Bounds, Cache};
-use crate::catalog::{Catalog, OwnObjects};
-use crate::replication::entry::BoundTable;
+use crate::catalog::Catalog;
+use crate::commit::Records;
 
 /// The largest plan that is kept, as a tree, in bytes. In memory a plan takes several times as much,
 /// and statements of many rows are seldom sent twice.
@@ -31,6 +31,12 @@ pub struct Shared {
     pub horizon: Arc<Horizon>,
     /// What has committed of late.
     pub commits: Arc<Commits>,
+    /// The prepared parts and outcomes of commits across groups.
+    pub records: Records,
+    /// Whether a request has waited long enough for the deadlock detector to look.
+    pub has_long_wait: bool,
+    /// How many deadlocks across groups were broken here.
+    pub deadlocks: u64,
     pub(super) catalog: Catalog,
     /// What one query may take.
     pub memory: QueryMemory,
@@ -62,6 +68,9 @@ impl Shared {
         Self {
             node,
             engine,
+            records: Records::new(Arc::clone(&horizon)),
+            has_long_wait: false,
+            deadlocks: 0,
             horizon,
             commits: Arc::default(),
             catalog,
@@ -91,21 +100,6 @@ impl Shared {
     /// Whether a gateway is that of this node.
     pub(super) fn is_here(&self, gateway: NodeId) -> bool {
         gateway == self.node
-    }
-
-    /// The tables that a transaction's writes were bound to, if they are still these. Those that it has
-    /// changed itself are left out: it has their schema keys, and the versions of those are compared.
-    pub(super) fn tables_of(
-        &self,
-        bound: &[BoundTable],
-        own: &OwnObjects,
-    ) -> Option<Vec<Arc<Table>>> {
-        let snapshot = self.catalog.snapshot();
-        let is_own = |it: &&BoundTable| own.iter().any(|(oid, _)| *oid == it.oid);
-        let table = |it: &BoundTable| {
-            snapshot.table_by_oid(it.oid).filter(|table| table.version == it.version).cloned()
-        };
-        bound.iter().filter(|it| !is_own(it)).map(table).collect()
     }
 
     /// Whether a query names descriptors that this node has not applied yet, but its gateway has.
@@ -166,7 +160,7 @@ fn is_current(planned: &Planned, snapshot: &CatalogSnapshot) -> bool {
 }
 
 /// The descriptors changed under a bound statement: it is bound again, and nobody sees this.
-pub(super) fn stale_schema() -> Error {
+pub fn stale_schema() -> Error {
     Error::new(sqlstate::SERIALIZATION_FAILURE, STALE_SCHEMA)
 }
 

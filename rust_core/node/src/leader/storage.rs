@@ -10,21 +10,27 @@ use phantom_sql::catalog::Table;
 use phantom_sql::execute::{Fetch, KeySpan, RowSource, RowWrite, ScannedRow, Storage, StoredRow};
 
 use super::transactions::locks::mode_of;
-use super::transactions::schema::schema_key;
+use super::transactions::schema::schema_key_in;
 use crate::catalog::schema_value;
 
-/// The relation of a table's rows, or of an index's entries.
+/// The relation of a local table's rows, or of its index's entries.
 pub fn relation_of(table: &Table) -> RelationId {
     RelationId { set: table.colocation, number: table.storage_id }
 }
 
+/// The whole key of a row or index entry, in the set that holds it.
+pub fn whole_key_of(table: &Table, key: &[u8]) -> Vec<u8> {
+    RelationId { set: table.set_of(key), number: table.storage_id }.key(key)
+}
+
 /// The whole key of a row that is to be written.
 pub fn whole_key(write: &RowWrite) -> Vec<u8> {
-    relation_of(&write.table).key(&write.key)
+    whole_key_of(&write.table, &write.key)
 }
 
 /// Rows as a transaction sees them.
 pub struct GroupStorage {
+    set: u32,
     view: View,
     taken: TakenRows,
     /// The timestamps of what the transaction has written that is not in the view's overlay; they ascend.
@@ -48,13 +54,15 @@ impl GroupStorage {
     /// Rows as `view` sees them, some of them taken, for a transaction with these intents; and as they are now, if
     /// that is another view.
     pub fn over(
+        set: u32,
         (view, newest): (View, Option<View>),
         taken: TakenRows,
         intents: Arc<[u64]>,
         (is_snapshot, earlier): (bool, Option<View>),
-    ) -> Arc<Self> {
+    ) -> Self {
         let newest = newest.map(|newest| {
             Box::new(Self {
+                set,
                 view: newest,
                 taken: TakenRows::new(),
                 intents: Arc::clone(&intents),
@@ -65,7 +73,7 @@ impl GroupStorage {
             })
         });
         let earlier = earlier.map(|snapshot| (snapshot, AtomicBool::new(false)));
-        Arc::new(Self { view, taken, intents, newest, is_snapshot, beside: None, earlier })
+        Self { set, view, taken, intents, newest, is_snapshot, beside: None, earlier }
     }
 
     /// Whether a deferred constraint check has missed a row that was deleted since the snapshot.
@@ -75,8 +83,26 @@ impl GroupStorage {
 
     /// Whether a constraint check has found a row that the snapshot does not see.
     pub fn has_met_newer_row(&self) -> bool {
-        let beside = self.newest.as_ref().and_then(|newest| newest.beside.as_ref());
-        beside.is_some_and(|(_, has_met)| has_met.load(Ordering::Relaxed))
+        self.newest.as_deref().is_some_and(Self::has_returned_newer_row)
+    }
+
+    /// The same, asked of the newest rows.
+    pub fn has_returned_newer_row(&self) -> bool {
+        self.beside.as_ref().is_some_and(|(_, has_met)| has_met.load(Ordering::Relaxed))
+    }
+
+    /// Takes the newest rows out.
+    pub fn take_newest(&mut self) -> Option<Self> {
+        self.newest.take().map(|newest| *newest)
+    }
+
+    /// Whether the view has rows of this version.
+    pub fn sees(&self, version: Timestamp) -> bool {
+        version == OWN || self.view.stored().sight().sees(version.0)
+    }
+
+    fn relation(&self, table: &Table) -> RelationId {
+        RelationId { set: self.set, number: table.storage_id }
     }
 
     fn scan_towards(
@@ -85,14 +111,13 @@ impl GroupStorage {
         table: &Table,
         (start, end): (Option<&[u8]>, Option<&[u8]>),
     ) -> Result<Box<dyn RowSource>> {
-        let (from, to) = whole_span(table, (start, end));
-        let prefix = relation_of(table).key(&[]).len();
+        let (from, to) = whole_span(self.relation(table), (start, end));
+        let prefix = self.relation(table).key(&[]).len();
         Ok(Box::new(Scan { rows: self.view.scan_towards(direction, &from, &to)?, prefix }))
     }
 }
 
-fn whole_span(table: &Table, (start, end): KeySpan<'_>) -> (Vec<u8>, Vec<u8>) {
-    let relation = relation_of(table);
+fn whole_span(relation: RelationId, (start, end): KeySpan<'_>) -> (Vec<u8>, Vec<u8>) {
     let from = start.map_or_else(|| relation.prefix().to_vec(), |key| relation.key(key));
     (from, end.map_or_else(|| relation.end().to_vec(), |key| relation.key(key)))
 }
@@ -103,7 +128,7 @@ fn stored(row: &Seen<'_>) -> StoredRow {
 
 impl Storage for GroupStorage {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        let key = relation_of(table).key(key);
+        let key = self.relation(table).key(key);
         let row = self.view.get(&key)?;
         if let (Some((snapshot, has_missed)), None) = (&self.earlier, &row)
             && snapshot.get(&key)?.is_some()
@@ -124,14 +149,14 @@ impl Storage for GroupStorage {
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
-        Ok(match self.view.get_cached(&relation_of(table).key(key))? {
+        Ok(match self.view.get_cached(&self.relation(table).key(key))? {
             Cached::Miss => Fetch::WouldWait,
             Cached::Hit(row) => Fetch::Found(row.as_ref().map(stored)),
         })
     }
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
-        let key = schema_key(table);
+        let key = schema_key_in(self.set, table.oid);
         let row = self.view.get(&key)?;
         // An index that the transaction has built itself describes the newest rows, not those of its snapshot.
         let is_own = row.as_ref().is_some_and(|row| row.version() == OWN);
@@ -142,12 +167,12 @@ impl Storage for GroupStorage {
     }
 
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
-        let lowest = self.taken.get(&relation_of(table).key(key));
+        let lowest = self.taken.get(&self.relation(table).key(key));
         lowest.is_some_and(|lowest| mode_of(strength) >= *lowest)
     }
 
     fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
-        let relation = relation_of(table);
+        let relation = self.relation(table);
         let prefix = relation.key(&[]).len();
         let keys = self.view.written(&relation.prefix(), &relation.end());
         let keys = keys.map(|key| key.get(prefix..).unwrap_or_default().to_vec());
@@ -155,7 +180,7 @@ impl Storage for GroupStorage {
     }
 
     fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        let row = self.view.before(&relation_of(table).key(key))?;
+        let row = self.view.before(&self.relation(table).key(key))?;
         Ok(row.as_ref().map(stored))
     }
 
@@ -164,7 +189,7 @@ impl Storage for GroupStorage {
     }
 
     fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {
-        let (from, to) = whole_span(table, span);
+        let (from, to) = whole_span(self.relation(table), span);
         self.view.stored().bytes_between(&from, &to)
     }
 
@@ -174,8 +199,8 @@ impl Storage for GroupStorage {
         span: KeySpan<'_>,
         pieces: usize,
     ) -> Result<Vec<Vec<u8>>> {
-        let (from, to) = whole_span(table, span);
-        let prefix = relation_of(table).key(&[]).len();
+        let (from, to) = whole_span(self.relation(table), span);
+        let prefix = self.relation(table).key(&[]).len();
         let keys = self.view.stored().keys_between((&from, &to), pieces)?;
         // One that is only the beginning of a relation is no row's.
         Ok(keys.iter().filter_map(|key| Some(key.get(prefix..)?.to_vec())).collect())

@@ -46,10 +46,13 @@ impl GroupLeader {
         self.unready.clear();
         self.forget_given_up();
         self.end_transactions(None);
+        self.drop_shard_state();
+        self.recent.stop();
         let is_stranded = |stage: &Stage| {
             matches!(
                 stage,
                 Stage::Ready
+                    | Stage::Prepared
                     | Stage::Latches
                     | Stage::Intents(_)
                     | Stage::InFlight(..)
@@ -69,11 +72,13 @@ impl GroupLeader {
     }
 
     pub(super) fn became_ready(&mut self, context: &mut Context<'_>, term: Term) {
-        if self.term != Some(term) {
+        if self.term != Some(term) || self.is_ready {
             return;
         }
         self.is_ready = true;
-        self.give_up_open_intents(context);
+        self.recent.restart(context.shared.horizon.newest_applied(self.group).unwrap_or_default());
+        let prepared = self.restore_prepared(context);
+        self.give_up_open_intents(context, &prepared);
         self.abort_intents(context);
         for request in std::mem::take(&mut self.unready) {
             if self.active.contains_key(&request) {

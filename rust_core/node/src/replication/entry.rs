@@ -14,7 +14,8 @@ use std::sync::Arc;
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_lsm::{Batch, Ops};
 
-use crate::INTENTS;
+use crate::{INTENTS, SHARDS};
+use phantom_sql::catalog::Table;
 
 /// Bytes before an entry's body.
 pub const HEADER_BYTES: usize = 16;
@@ -34,6 +35,8 @@ pub enum EntryKind {
     Batch,
     /// The same, with records of intents.
     Intents,
+    /// The same, with records of commits across groups.
+    Vote,
 }
 
 impl EntryKind {
@@ -42,6 +45,7 @@ impl EntryKind {
         match self {
             Self::Noop | Self::Batch => 0,
             Self::Intents => INTENTS,
+            Self::Vote => SHARDS,
         }
     }
 }
@@ -56,6 +60,13 @@ pub struct BoundTable {
     pub oid: u32,
     /// The version that the writes were made for.
     pub version: u32,
+}
+
+impl BoundTable {
+    /// A table in the version of this descriptor.
+    pub fn of(table: &Table) -> Self {
+        Self { oid: table.oid, version: table.version }
+    }
 }
 
 /// The body of a batch, as it stands in the entry.
@@ -127,6 +138,11 @@ impl NewEntry {
         Self::of_kind(EntryKind::Intents, txn, tables, write)
     }
 
+    /// A step of a commit across groups.
+    pub fn vote(txn: TxnId, tables: &[BoundTable], write: impl FnOnce(&mut Batch)) -> Self {
+        Self::of_kind(EntryKind::Vote, txn, tables, write)
+    }
+
     fn of_kind(
         kind: EntryKind,
         txn: TxnId,
@@ -159,6 +175,7 @@ fn header(kind: EntryKind, room: usize) -> Vec<u8> {
         EntryKind::Noop => 0,
         EntryKind::Batch => 1,
         EntryKind::Intents => 2,
+        EntryKind::Vote => 3,
     };
     bytes.extend_from_slice(&[kind, 0, 0, 0]);
     bytes.extend_from_slice(&FIRST_EPOCH.to_le_bytes());
@@ -177,7 +194,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
     }
     match kind {
         0 => Ok(Decoded::Noop),
-        1 | 2 => decode_batch(r.rest()).map(Decoded::Batch),
+        1..=3 => decode_batch(r.rest()).map(Decoded::Batch),
         _ => Err(MalformedEntry::Unknown { kind, flags, epoch }),
     }
 }
@@ -214,14 +231,14 @@ mod tests {
 
     fn entry(tables: &[BoundTable]) -> NewEntry {
         NewEntry::batch([9; 16], tables, |ops| {
-            ops.put(Keyspace::INTENTS, b"key", b"value");
+            ops.put(Keyspace::PREPARED, b"key", b"value");
         })
     }
 
     #[test]
     fn an_entry_comes_back_as_it_was_written() {
         let mut ops = Batch::new();
-        ops.put(Keyspace::INTENTS, b"key", b"value");
+        ops.put(Keyspace::PREPARED, b"key", b"value");
         let batch = BatchBody { txn: [9; 16], tables: TABLES.to_vec(), ops: ops.bytes() };
         let entry = entry(&TABLES);
         assert_eq!(decode_entry(&entry.bytes), Ok(Decoded::Batch(batch)));

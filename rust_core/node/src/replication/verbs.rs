@@ -115,6 +115,31 @@ impl Replication {
         self.stamps.tick(&*self.clock)
     }
 
+    /// The clock now, at or above all stamps that this node has seen. It is not issued to anything.
+    pub fn clock_now(&mut self) -> Timestamp {
+        self.stamps.now(&*self.clock)
+    }
+
+    /// Merges a stamp into the clock; false if it is too far ahead.
+    pub fn observe(&mut self, stamp: Timestamp) -> bool {
+        self.stamps.merge(stamp, &*self.clock).is_ok()
+    }
+
+    /// Whether the clock has passed everything that this node has stamped before it started.
+    pub fn is_settled(&self) -> bool {
+        self.stamps.is_settled()
+    }
+
+    /// Whether this node has replicas of shards, beside the two groups of its formation.
+    pub fn has_shards(&self) -> bool {
+        self.marks.len() > 2
+    }
+
+    /// The last index that this node has applied of a group.
+    pub fn applied_index(&self, gid: GroupId) -> LogIndex {
+        self.marks.get(&gid).map_or(LogIndex(0), |mark| mark.index)
+    }
+
     /// Monotonic time.
     pub fn now(&self) -> Nanos {
         self.clock.monotonic_ns()

@@ -24,9 +24,10 @@ impl Sessions {
         if error.severity != Severity::Fatal
             && let Some(running) = session.running.as_mut()
             && running.is_given
-            && below.gateway.is_write_at_leader(Owner::Session(id, running.number))
+            && let owner = Owner::Session(id, running.number)
+            && (below.gateway.is_write_at_leader(owner) || below.commits.has_client(owner))
         {
-            below.tell(Input::AskToCancel(Owner::Session(id, running.number)));
+            below.tell(Input::AskToCancel(owner));
             // It may be too late: how it ends is told as what it was.
             running.cancelled.get_or_insert(error);
             self.wait_to_be_told(id, below.now, is_asked);

@@ -43,9 +43,11 @@ use phantom_types::Sizes;
 use phantom_wire::pg::{Identity, Outcome, Progress, Request};
 
 use crate::catalog::Catalog;
+use crate::commit::Commits;
 use crate::gateway::{self, Gateway, Leaders, Owner};
 use crate::health::{Profile, Tally};
 use crate::runtime::{Mailbox, Runtime};
+use crate::span::Spans;
 use asked::routes::Routes;
 use plans::PlanCache;
 use slow::{Slow, Wait};
@@ -82,6 +84,10 @@ pub use state::SessionOut;
 pub struct Below<'a> {
     /// Work given out.
     pub gateway: &'a mut Gateway,
+    /// Work that spans groups.
+    pub spans: &'a mut Spans,
+    /// Commits across groups.
+    pub commits: &'a mut Commits,
     /// Who leads what.
     pub leaders: &'a dyn Leaders,
     /// Monotonic time.
@@ -93,7 +99,14 @@ pub struct Below<'a> {
 impl Below<'_> {
     /// Says something to the gateway.
     fn tell(&mut self, input: gateway::Input) {
-        self.gateway.step(input, gateway::Context { leaders: self.leaders, now: self.now });
+        let context = gateway::Context { leaders: self.leaders, now: self.now };
+        // The statement may be a job that spans groups instead of a flow.
+        match input {
+            gateway::Input::Taken(owner, bytes) => self.spans.add_credit(owner, bytes),
+            gateway::Input::Cancel(owner) => self.spans.cancel(owner, self.gateway, context),
+            _ => {}
+        }
+        self.gateway.step(input, context);
     }
 }
 

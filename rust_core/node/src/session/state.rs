@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::sync::{Arc, AtomicBool};
-use phantom_base::{Error, Nanos, Severity, Timestamp};
+use phantom_base::{Error, GroupId, Nanos, Severity, Timestamp};
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_sql::system::Usage;
@@ -21,6 +21,7 @@ use super::transaction::Transaction;
 use super::{Door, SessionEvent};
 use crate::gateway::Delivery;
 use crate::leader::work::{Call, Staleness, Work};
+use phantom_sql::catalog::CatalogSnapshot;
 
 /// One session.
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own, and no state")]
@@ -94,6 +95,10 @@ pub struct Running {
     pub is_part: bool,
     /// Whether a leader does it: then the gateway knows it by its session and its number.
     pub is_given: bool,
+    /// The group that it was last given to.
+    pub group: GroupId,
+    /// Work that waits for its transaction's snapshot, and the catalog from before that.
+    pub behind_snapshot: Option<Box<(Work, Arc<CatalogSnapshot>)>>,
     /// Ends the worker that runs it.
     pub worker: Option<Arc<AtomicBool>>,
     /// Rows that the session has not taken.
@@ -131,6 +136,8 @@ impl Running {
             parameters,
             is_part,
             is_given: false,
+            group: GroupId::ROWS,
+            behind_snapshot: None,
             worker: None,
             batches: VecDeque::new(),
             in_hand: Share::default(),

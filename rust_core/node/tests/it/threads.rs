@@ -77,7 +77,7 @@ fn wait(nodes: &[Node], effects: &[Effects]) {
 
 fn write(n: u64) -> NewEntry {
     NewEntry::batch([0; 16], &[], |ops| {
-        ops.put(Keyspace::INTENTS, &n.to_be_bytes(), &[7; 256]);
+        ops.put(Keyspace::PREPARED, &n.to_be_bytes(), &[7; 256]);
     })
 }
 
@@ -122,7 +122,7 @@ fn three_threaded_nodes_elect_commit_and_agree() {
     }
     for Node { replication, runtime } in nodes {
         for n in 0..WRITES {
-            let value = replication.engine().get(None, Keyspace::INTENTS, &n.to_be_bytes());
+            let value = replication.engine().get(None, Keyspace::PREPARED, &n.to_be_bytes());
             assert!(value.unwrap().is_some(), "write {n} on {}", replication.node());
         }
         replication.close().unwrap();

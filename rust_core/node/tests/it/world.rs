@@ -162,7 +162,7 @@ impl World {
             for gid in GROUPS {
                 let has = |token: &u64| {
                     let key = key_of(gid, *token);
-                    engine.get(None, Keyspace::INTENTS, &key).expect("a read").is_some()
+                    engine.get(None, Keyspace::PREPARED, &key).expect("a read").is_some()
                 };
                 for token in judge.kept.get(&gid).into_iter().flatten() {
                     assert!(has(token), "{}: {gid} lost acknowledged write {token}", node.id);
@@ -202,7 +202,7 @@ fn write_of(gid: GroupId, token: u64, bytes: usize) -> NewEntry {
     let mut txn = [0; 16];
     txn[..8].copy_from_slice(&token.to_le_bytes());
     NewEntry::batch(txn, &[BoundTable { oid: 1, version: 1 }], |ops| {
-        ops.put(Keyspace::INTENTS, &key_of(gid, token), &vec![token as u8; bytes]);
+        ops.put(Keyspace::PREPARED, &key_of(gid, token), &vec![token as u8; bytes]);
         ops.put_at(Keyspace::DATA, b"row", Timestamp::from_ms(token).0, &token.to_le_bytes());
     })
 }

@@ -95,6 +95,12 @@ impl Doors {
             }
             Verb::Barrier(token, group) => core.barrier(group, token),
             Verb::Run(token, text) => core.run(token, &text),
+            // A commit whose commands do not decode expires, and is recovered.
+            Verb::Commit(number, commands) => drop(core.command_commit(number, &commands)),
+            Verb::LockWaits(token) => core.lock_waits(token),
+            Verb::BreakDeadlock(token, group, txn, request) => {
+                core.break_deadlock(token, group, txn, request)
+            }
             Verb::TemporarySchemas(token) => {
                 let schemas = control::encode_bytes(&core.temporary_schemas());
                 self.events.push_back(Event::Ended(token, schemas));

@@ -163,6 +163,12 @@ impl PgSession {
         is_alone && (statement.is_write() || statement.takes_locks() || is_query && has_snapshot)
     }
 
+    /// Makes the running statement a part of an implicit transaction, which commits after it: it
+    /// has turned out to write in several groups.
+    pub fn begin_implicit_transaction(&mut self) {
+        self.transaction.is_known = true;
+    }
+
     /// What is asked of the driver for a statement; `is_last` if nothing follows it in its transaction.
     pub(super) fn run_request(
         &mut self,

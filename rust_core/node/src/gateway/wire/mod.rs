@@ -8,10 +8,12 @@
 //!                                                              run as a part of a transaction
 //!                  with [lock timeout, grant | null] behind either, unless both are absent, and in there
 //!                  the [timestamp..] of intents if there are any, [txn, grant] if the session has
-//!                  advisory locks, the pid of the session if it is one's, and the term in which it may run
+//!                  advisory locks, the pid of the session if it is one's, the term in which it may run,
+//!                  and whether this is the transaction's first visit
 //!               [5, group, txn]                                its end without a commit
 //!               [6, group, txn, left]                          it goes on without advisory locks
 //!               [7, group, txn, flow]                          and without all from that flow on
+//!               [8, group, txn]                                its outcome may be deleted
 //! work          [0, is point, hash, tree | null, [value | null..], eval]   a query
 //!               [1, [[relation, key | null]..]]                            read system rows
 //!               [2, [[relation, key, value | null, seen | null]..]]        write system rows
@@ -20,6 +22,7 @@
 //!               [4, the session's other txn | null, [left]]                leave some
 //!               [5]                                                        show who has locks
 //!               [6, term]                                                  has it committed?
+//!               [7, request]                                               see `shards`
 //! left          [[key, mode in which it is kept | null]..]
 //! rows          [[key, row | null, version seen]..]            what a transaction has written; null if the
 //!                                                              leader has it in that revision
@@ -35,13 +38,17 @@
 //!               [7, flow, count, read at, rows]            finished, and the transaction goes on; a grant
 //!                                                          behind it if there is one, and the [timestamp..]
 //!                                                          of its intents
+//!               [9, flow, grant]                           its transaction is registered
+//!               [10, flow, reply]                          see `shards`
 //! error         [severity, sqlstate, message, detail, hint, position, schema, table, column, type, constraint,
 //!                file, line, routine]          without the last three from the oldest peers
 //! ```
 //!
 //! Values travel in PostgreSQL's binary format. Tags are never reused.
 
+pub mod envelope;
 mod part;
+mod shards;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -53,17 +60,19 @@ use phantom_base::{GroupId, NodeId, Timestamp};
 
 use phantom_types::SequenceNews;
 
+use crate::cbor::{Out, Read, WRITES, Written, counted, expect_fields, list, read_txn};
+use crate::leader::work::Visit;
 use crate::leader::work::{ANY_TERM, FlowId, Fragment, Kept, Reply, Rows, ToLeader};
 use part::{
     read_grant, read_locks, read_part, read_rows, read_stamps, write_grant, write_locks,
     write_part, write_rows, write_stamps,
 };
-use values::{Out, Read, Written, counted, expect_fields, list, read_error, write_error};
+use values::{read_error, write_error};
 use work::{read_left, read_work, write_left, write_work};
 
 pub use work::encode_values;
 
-const WRITES: &str = "a Vec takes every write";
+pub(crate) use shards::write_waits;
 
 /// The bytes of a message for a leader. The plan of a bound query goes along if `has_tree`.
 pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
@@ -79,6 +88,9 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
         ToLeader::Cancel(flow) => out.array(2).and_then(|out| out.u8(3)?.u64(*flow)).map(|_| ()),
         ToLeader::End(group, txn) => {
             out.array(3).and_then(|out| out.u8(5)?.u64(group.0)?.bytes(txn)).map(|_| ())
+        }
+        ToLeader::Forget(group, txn) => {
+            out.array(3).and_then(|out| out.u8(8)?.u64(group.0)?.bytes(txn)).map(|_| ())
         }
         ToLeader::Undo(group, txn, from) => {
             out.array(4).and_then(|out| out.u8(7)?.u64(group.0)?.bytes(txn)?.u64(*from)).map(|_| ())
@@ -115,6 +127,7 @@ fn encode_run(fragment: &Fragment, flow: FlowId, along: Along, out: &mut Out<'_>
         || fragment.grant.is_some()
         || fragment.held.is_some()
         || fragment.pid > 0
+        || fragment.visit != Visit::Untracked
         || fragment.in_term > ANY_TERM
         || !fragment.intents.is_empty();
     out.array(fields + u64::from(has_locks))?
@@ -171,6 +184,7 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
                 _ => ToLeader::Undo(group, txn, input.u64()?),
             }
         }
+        (8, 3) => ToLeader::Forget(GroupId(input.u64()?), read_txn(&mut input)?),
         (2, 3) => ToLeader::Credit(input.u64()?, input.u64()?),
         (3, 2) => ToLeader::Cancel(input.u64()?),
         (tag, _) => return Err(Wrong::message(format!("request {tag} of {fields} fields"))),
@@ -228,6 +242,8 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
         Reply::NotLeader(leader) => {
             out.array(3)?.u8(4)?.u64(flow)?.u32(leader.0)?;
         }
+        Reply::Registered(receipt) => write_grant(*receipt, out.array(3)?.u8(9)?.u64(flow)?)?,
+        Reply::Shard(reply) => shards::write_reply(reply, out.array(3)?.u8(10)?.u64(flow)?)?,
         Reply::NeedPlan => {
             out.array(2)?.u8(5)?.u64(flow)?;
         }
@@ -264,6 +280,8 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
         (3, 3) => Reply::Failed(read_error(&mut input)?),
         (4, 3) => Reply::NotLeader(NodeId(input.u32()?)),
         (5, 2) => Reply::NeedPlan,
+        (9, 3) => Reply::Registered(read_grant(&mut input)?),
+        (10, 3) => Reply::Shard(shards::read_reply(&mut input)?),
         (6, 3) => Reply::SystemRows(list(&mut input, |input| {
             list(input, |input| {
                 expect_fields(input, 2)?;

@@ -6,8 +6,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Term, Timestamp};
 use phantom_mvcc::{Overlay, Own};
 
-use super::values::{Out, Read, Written, counted, expect_fields, list, maybe, write_maybe};
-use crate::leader::work::{ANY_TERM, Finish, Fragment, Grant, Held, Level};
+use crate::cbor::{Out, Read, Written, counted, expect_fields, list, maybe, write_maybe};
+use crate::leader::work::{ANY_TERM, Finish, Fragment, Grant, Held, Level, Visit};
 
 /// What the transaction has written goes along `with_rows`.
 pub fn write_part(fragment: &Fragment, with_rows: bool, out: &mut Out<'_>) -> Written {
@@ -28,11 +28,13 @@ pub fn write_part(fragment: &Fragment, with_rows: bool, out: &mut Out<'_>) -> Wr
 
 /// How it waits for locks, where its transaction has some, and its intents.
 pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
-    let has_session = fragment.pid > 0 || fragment.in_term > ANY_TERM;
+    let has_visit = fragment.visit != Visit::Untracked;
+    let has_term = fragment.in_term > ANY_TERM || has_visit;
+    let has_session = fragment.pid > 0 || has_term;
     let is_held = fragment.held.is_some() || has_session;
     let has_intents = !fragment.intents.is_empty() || is_held;
     let fields = 2 + u64::from(has_intents) + u64::from(is_held) + u64::from(has_session);
-    let fields = fields + u64::from(fragment.in_term > ANY_TERM);
+    let fields = fields + u64::from(has_term) + u64::from(has_visit);
     out.array(fields)?.u32(fragment.lock_timeout_ms)?;
     match fragment.grant {
         Some(grant) => write_grant(grant, out)?,
@@ -54,8 +56,11 @@ pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     if has_session {
         out.u32(fragment.pid)?;
     }
-    if fragment.in_term > ANY_TERM {
+    if has_term {
         out.u64(fragment.in_term.0)?;
+    }
+    if has_visit {
+        out.bool(fragment.visit == Visit::First)?;
     }
     Ok(())
 }
@@ -84,7 +89,7 @@ fn stamp(input: &mut Decoder<'_>) -> Read<u64> {
 /// Reads what `write_locks` has written.
 pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> {
     let fields = counted(input)?;
-    if !(2..=6).contains(&fields) {
+    if !(2..=7).contains(&fields) {
         return Err(Wrong::message(format!("locks of {fields} fields")));
     }
     fragment.lock_timeout_ms = input.u32()?;
@@ -105,6 +110,9 @@ pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> 
     }
     if fields > 5 {
         fragment.in_term = Term(input.u64()?);
+    }
+    if fields > 6 {
+        fragment.visit = if input.bool()? { Visit::First } else { Visit::Again };
     }
     Ok(())
 }

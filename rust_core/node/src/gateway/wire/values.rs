@@ -1,8 +1,9 @@
-//! Values inside messages: settings of a session, errors, lists, what may be absent.
+//! Values inside messages: settings of a session, and errors.
 
+use crate::cbor::{Out, Read, Written, counted, list};
+use minicbor::Decoder;
 use minicbor::data::Type;
 use minicbor::decode::Error as Wrong;
-use minicbor::{Decoder, Encoder};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
 use phantom_sql::catalog::Database;
@@ -10,10 +11,6 @@ use phantom_types::{
     BytesOutput, DateOrder, DateOutput, Dictionary, EvalContext, IntervalOutput, SessionFormat,
     TimeZone,
 };
-
-pub type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
-pub type Out<'a> = Encoder<&'a mut Vec<u8>>;
-pub type Read<T> = Result<T, Wrong>;
 
 pub fn write_eval(eval: &EvalContext, out: &mut Out<'_>) -> Written {
     let output = match eval.format.date_output {
@@ -211,47 +208,4 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
 fn read_place(input: &mut Decoder<'_>) -> Read<Place> {
     let file = input.str()?.to_owned().into();
     Ok(Place { file, line: input.u32()?, routine: input.str()?.to_owned().into() })
-}
-
-pub fn write_maybe(bytes: Option<&[u8]>, out: &mut Out<'_>) -> Written {
-    match bytes {
-        Some(bytes) => out.bytes(bytes)?,
-        None => out.null()?,
-    };
-    Ok(())
-}
-
-pub fn counted(input: &mut Decoder<'_>) -> Read<u64> {
-    input.array()?.ok_or_else(|| Wrong::message("array of unknown length"))
-}
-
-pub fn expect_fields(input: &mut Decoder<'_>, expected: u64) -> Read<()> {
-    match counted(input)? {
-        found if found == expected => Ok(()),
-        found => Err(Wrong::message(format!("array of {found} where {expected} belong"))),
-    }
-}
-
-pub fn list<T>(
-    input: &mut Decoder<'_>,
-    mut read: impl FnMut(&mut Decoder<'_>) -> Read<T>,
-) -> Read<Vec<T>> {
-    let count = counted(input)?;
-    let left = input.input().len() - input.position();
-    let mut items = Vec::with_capacity(usize::try_from(count).unwrap_or(left).min(left));
-    for _ in 0..count {
-        items.push(read(input)?);
-    }
-    Ok(items)
-}
-
-pub fn maybe<T>(
-    input: &mut Decoder<'_>,
-    read: impl FnOnce(&mut Decoder<'_>) -> Read<T>,
-) -> Read<Option<T>> {
-    if input.datatype()? == Type::Null {
-        input.null()?;
-        return Ok(None);
-    }
-    read(input).map(Some)
 }

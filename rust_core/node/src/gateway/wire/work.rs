@@ -8,9 +8,10 @@ use phantom_base::sync::Arc;
 use phantom_mvcc::Mode;
 use phantom_types::{Datum, format};
 
-use super::values::write_maybe;
-use super::values::{
-    Out, Read, Written, counted, expect_fields, list, maybe, read_eval, write_eval,
+use super::shards::{read_request, write_request};
+use super::values::{read_eval, write_eval};
+use crate::cbor::{
+    Out, Read, Written, counted, expect_fields, list, maybe, read_mode, write_list, write_maybe,
 };
 use crate::leader::work::{Advisory, AdvisoryAsk, Call, Expected, Query, RowPut, RowSpan, Work};
 use crate::replication::entry::BoundTable;
@@ -22,13 +23,8 @@ pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
             write_call(&query.call, has_tree, out)?;
             write_eval(&query.eval, out)
         }
-        Work::Commit(tables) => {
-            out.array(2)?.u8(3)?.array(tables.len() as u64)?;
-            for table in tables {
-                out.array(2)?.u32(table.oid)?.u32(table.version)?;
-            }
-            Ok(())
-        }
+        Work::Commit(tables) => write_tables(tables, out.array(2)?.u8(3)?),
+        Work::Shard(work) => write_request(work, out.array(2)?.u8(7)?),
         Work::Locks => out.array(1)?.u8(5).map(|_| ()),
         Work::Ask(term) => out.array(2)?.u8(6)?.u64(term.0).map(|_| ()),
         Work::Advisory(Advisory { beside, ask }) => {
@@ -118,10 +114,8 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
                 expected: maybe(input, read_expected)?.unwrap_or(Expected::Anything),
             })
         })?),
-        (3, 2) => Work::Commit(list(input, |input| {
-            expect_fields(input, 2)?;
-            Ok(BoundTable { oid: input.u32()?, version: input.u32()? })
-        })?),
+        (3, 2) => Work::Commit(read_tables(input)?),
+        (7, 2) => Work::Shard(read_request(input)?),
         (5, 1) => Work::Locks,
         (6, 2) => Work::Ask(Term(input.u64()?)),
         (4, 3) => {
@@ -139,6 +133,17 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
             Work::Advisory(Advisory { beside, ask })
         }
         (tag, _) => return Err(Wrong::message(format!("work {tag} of {fields} fields"))),
+    })
+}
+
+pub fn write_tables(tables: &[BoundTable], out: &mut Out<'_>) -> Written {
+    write_list(tables, out, |table, out| out.array(2)?.u32(table.oid)?.u32(table.version).map(drop))
+}
+
+pub fn read_tables(input: &mut Decoder<'_>) -> Read<Vec<BoundTable>> {
+    list(input, |input| {
+        expect_fields(input, 2)?;
+        Ok(BoundTable { oid: input.u32()?, version: input.u32()? })
     })
 }
 
@@ -179,12 +184,6 @@ pub fn read_left(input: &mut Decoder<'_>) -> Read<Vec<(Vec<u8>, Option<Mode>)>> 
         expect_fields(input, 2)?;
         Ok((input.bytes()?.to_vec(), maybe(input, read_mode)?))
     })
-}
-
-fn read_mode(input: &mut Decoder<'_>) -> Read<Mode> {
-    let mode = input.u8()?;
-    let known = Mode::ALL.into_iter().find(|known| *known as u8 == mode);
-    known.ok_or_else(|| Wrong::message(format!("a lock of mode {mode}")))
 }
 
 /// Values in binary, as parameters travel.

@@ -18,6 +18,7 @@ use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::Put;
 use crate::leader::transactions::Scope;
 use crate::leader::work::{Finish, Level, Origin, Reply};
+use crate::leader::work::{ShardReply, ShardWork};
 use crate::leader::{Context, GroupLeader, RequestId, point, rows};
 
 /// Values that are being set aside.
@@ -40,10 +41,12 @@ impl GroupLeader {
     pub(in crate::leader) fn draw_values(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = self.active.get(&request).expect("a request in hand is active");
         let owner = active.scope.owner;
+        if let Job::Shard(_) = active.job {
+            return self.draw_for_gateway(context, request);
+        }
         if let Job::Steps(job) = &active.job {
-            let (seen_by, locks) =
-                ((&*active.overlay, job.database()), self.schema_locks_for(owner));
-            match see_sequences(context.shared, job.planned(), seen_by, locks) {
+            let locks = self.schema_locks_for(owner);
+            match see_sequences(context.shared, &job.planned().sequences, &active.overlay, locks) {
                 Ok(None) => {}
                 Ok(Some(blocker)) => return self.block(context, request, blocker),
                 Err(error) => return self.fail(context, request, error),
@@ -85,6 +88,26 @@ impl GroupLeader {
                 context.reply(active.origin, Reply::NeedPlan);
             }
             Err(error) => self.fail(context, request, error),
+        }
+    }
+
+    /// Sends values to a statement that runs at its gateway, after taking its unused ones back.
+    fn draw_for_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let active = self.get(request);
+        let Job::Shard(ShardWork::Draw(calls, unused)) = &mut active.job else {
+            unreachable!("no other shard work draws")
+        };
+        context.shared.sequences.give_back(&std::mem::take(unused));
+        let (calls, own, owner) = (calls.clone(), Arc::clone(&active.overlay), active.scope.owner);
+        let drawn: Vec<_> = calls.iter().map(|(of, count)| (*of, u32::from(*count > 0))).collect();
+        match see_sequences(context.shared, &drawn, &own, self.schema_locks_for(owner)) {
+            Ok(None) => {}
+            Ok(Some(blocker)) => return self.block(context, request, blocker),
+            Err(error) => return self.fail(context, request, error),
+        }
+        match context.shared.sequences.take(&calls) {
+            Ok(values) => self.end_with(context, request, ShardReply::Values(values)),
+            Err(lacking) => self.await_values(context, request, lacking),
         }
     }
 

@@ -15,7 +15,7 @@ mod aside;
 use phantom_base::{Error, Map};
 use phantom_mvcc::Overlay;
 use phantom_sql::catalog::Table;
-use phantom_sql::statement::Planned;
+
 use phantom_types::{Draws, SequenceValues};
 
 use super::active::Blocker;
@@ -184,24 +184,24 @@ impl Sequences {
     }
 }
 
-/// Brings the reserved values of a query's sequences in line with their descriptors, as its transaction sees them
-/// in its database. Returns the lock to wait for if another transaction is altering one that the query draws from.
+/// Brings the reserved values of a query's sequences in line with their descriptors, as its transaction sees them.
+/// Returns the lock to wait for if another transaction is altering one that the query draws from.
 ///
 /// # Errors
 /// A stale schema, if one of them was dropped.
 pub(super) fn see_sequences(
     shared: &mut Shared,
-    planned: &Planned,
-    (own, database): (&Overlay, Option<u32>),
+    sequences: &[(u32, u32)],
+    own: &Overlay,
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Blocker>, Error> {
-    if planned.sequences.is_empty() {
+    if sequences.is_empty() {
         return Ok(None);
     }
-    let catalog = shared.catalog.seen_by(own, database)?;
-    for (oid, draws) in &planned.sequences {
+    let catalog = shared.catalog.all_seen_by(own)?;
+    for (oid, draws) in sequences {
         let sequence = catalog.table_by_oid(*oid).ok_or_else(stale_schema)?;
-        if *draws > 0 && locks.is_closed(sequence) {
+        if *draws > 0 && locks.is_closed(*oid) {
             return Ok(Some(Blocker::Schema(schema_key(sequence))));
         }
         shared.sequences.see(sequence);

@@ -5,10 +5,11 @@ use phantom_sql::execute::{Seen, StoredRow, concurrent_update};
 
 use super::{Held, Tables, compared};
 use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::commit::{bound_to, keyed};
 use crate::leader::{Context, GroupLeader, RequestId};
 
 /// A statement that scans and writes repeats at most so often; then 40001.
-const REPEATS_MAX: u32 = 50;
+pub const REPEATS_MAX: u32 = 50;
 
 impl GroupLeader {
     /// What stands under the keys now is known: is it what the query saw?
@@ -46,7 +47,8 @@ impl GroupLeader {
             return;
         }
         if is_part {
-            self.write_intents(context, request, &planned.tables, &finished.writes, None);
+            let (tables, writes) = (bound_to(&planned.tables), finished.writes.iter().map(keyed));
+            self.write_intents(context, request, &tables, writes, None);
             return;
         }
         if finished.looked_for_children && !self.has_seen_all(request) {
@@ -121,8 +123,13 @@ impl GroupLeader {
 
     /// Lets go of the keys that a statement has locked and found no row under. Its next run may not want them,
     /// and its transaction would keep others from inserting them.
-    fn leave_absent(&mut self, request: RequestId, found: &[Option<StoredRow>]) {
-        let locked = self.steps_job(request).latched_keys().into_iter().zip(found);
+    pub(in crate::leader) fn leave_absent(
+        &mut self,
+        request: RequestId,
+        found: &[Option<StoredRow>],
+    ) {
+        let active = self.get(request);
+        let locked = active.job.latched_keys(&active.overlay).into_iter().zip(found);
         let mut absent: Vec<Vec<u8>> =
             locked.filter(|(_, row)| row.is_none()).map(|((key, _), _)| key).collect();
         absent.sort_unstable();

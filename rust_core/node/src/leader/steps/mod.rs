@@ -29,8 +29,10 @@ use super::transactions::locks::{LOCK_BYTES, lost_locks, mode_of, mode_of_write}
 use super::transactions::snapshots::StorageCheck;
 use super::work::{Reply, Rows};
 use super::{Context, GroupLeader, RequestId};
-use running::Progress;
-pub use running::{Running, Stepped};
+use running::PART_BYTES;
+
+pub use checked::REPEATS_MAX;
+pub use running::{Progress, Running, Stepped};
 
 /// A query with its values, and how far it is.
 pub struct StepsJob {
@@ -44,6 +46,8 @@ pub struct StepsJob {
     defers: bool,
     /// Between two steps.
     parked: Option<Box<Running>>,
+    /// What it reads, while it runs.
+    storage: Option<Arc<GroupStorage>>,
     /// RETURNING, until the commit.
     held: Vec<Rows>,
     /// What it wants to write, once it is through, or a part of it before.
@@ -86,6 +90,7 @@ impl StepsJob {
             is_local,
             defers,
             parked: None,
+            storage: None,
             held: Vec::new(),
             finished: None,
             read_at: Timestamp::MIN,
@@ -116,11 +121,6 @@ impl StepsJob {
         &self.planned
     }
 
-    /// Its database, unless that is the first.
-    pub fn database(&self) -> Option<u32> {
-        self.eval.format.names.database()
-    }
-
     /// Everything that it may read: whole tables.
     pub fn reads(&self) -> Reads {
         let relations = self.planned.tables.iter().map(|table| relation_of(table));
@@ -144,31 +144,12 @@ impl StepsJob {
 
     /// Whole keys of its writes, in their order, then those of what it locks; and how it holds them.
     pub fn latched_keys(&self) -> Vec<(Vec<u8>, Mode)> {
-        let writes = self.finished.iter().flat_map(|finished| compared(&finished.writes));
-        let rekeyed = LazyCell::new(|| self.rekeyed());
-        let writes = writes.map(|write| {
-            let mode = mode_of_write(write.seen != Seen::Nothing, write.row.is_some());
-            let keeps_keys =
-                mode < Mode::Update && !rekeyed.contains(&(write.table.oid, &write.key));
-            (whole_key(write), if keeps_keys { mode } else { Mode::Update })
-        });
+        let writes = self.finished.as_ref().map_or(&[][..], |finished| &finished.writes);
+        let writes = writes.iter().zip(write_modes(self.tables(), writes));
+        let writes = writes.filter(|(write, _)| write.seen != Seen::Covered);
         let locks = self.locks().iter();
         let locks = locks.map(|row| (relation_of(&row.table).key(&row.key), mode_of(row.strength)));
-        writes.chain(locks).collect()
-    }
-
-    /// The rows, by table and key, that get a new unique value of which a foreign key could be: that is a key
-    /// too. Their new entries name them.
-    fn rekeyed(&self) -> Set<(u32, &Vec<u8>)> {
-        let mut rows = Set::new();
-        for table in self.tables() {
-            for index in table.indexes.iter().filter(|it| it.keeps_columns()) {
-                let writes = self.finished.iter().flat_map(|finished| &finished.writes);
-                let entries = writes.filter(|write| write.table.oid == index.oid);
-                rows.extend(entries.filter_map(|entry| Some((table.oid, entry.row.as_ref()?))));
-            }
-        }
-        rows
+        writes.map(|(write, mode)| (whole_key(write), mode)).chain(locks).collect()
     }
 
     /// Takes back rows that a commit was to release.
@@ -190,6 +171,7 @@ impl StepsJob {
     fn reset(&mut self) {
         self.held_since = None;
         self.parked = None;
+        self.storage = None;
         self.held.clear();
         self.finished = None;
     }
@@ -247,7 +229,14 @@ impl GroupLeader {
         let check = (!check.is_empty()).then(|| (check, view.stored().clone()));
         let settles = matches!(planned.query.command, Command::Settle(_));
         let earlier = settles.then(|| self.snapshot_view(context, request)).flatten();
-        let storage = GroupStorage::over((view, newest), taken, intents, (has_snapshot, earlier));
+        let storage = Arc::new(GroupStorage::over(
+            self.set(),
+            (view, newest),
+            taken,
+            intents,
+            (has_snapshot, earlier),
+        ));
+        self.steps_job(request).storage = Some(Arc::clone(&storage));
         let input = Some(Box::new(input));
         let running = Box::new(Running {
             check,
@@ -258,6 +247,7 @@ impl GroupLeader {
             storage,
             budget,
             intents_from_bytes: context.shared.intents_from_bytes,
+            part_bytes: PART_BYTES,
             is_local,
             is_cancelled,
         });
@@ -326,6 +316,7 @@ impl GroupLeader {
             Ok(Progress::Done(finished)) => {
                 // What it held is the request's from here on.
                 drop(stepped.running);
+                self.steps_job(request).storage = None;
                 self.steps_done(context, request, finished);
             }
             Err(error) if has_used_up_values(&error) => {
@@ -334,11 +325,21 @@ impl GroupLeader {
             }
             Err(error)
                 if error.sqlstate == sqlstate::FOREIGN_KEY_VIOLATION
-                    && stepped.running.storage.has_missed_deleted_row() =>
+                    && self
+                        .steps_job(request)
+                        .storage
+                        .as_ref()
+                        .is_some_and(|it| it.has_missed_deleted_row()) =>
             {
                 self.fail(context, request, concurrent_update());
             }
-            Err(error) if stepped.running.storage.has_met_newer_row() => {
+            Err(error)
+                if self
+                    .steps_job(request)
+                    .storage
+                    .as_ref()
+                    .is_some_and(|it| it.has_met_newer_row()) =>
+            {
                 let error = self.conflict_or(request, error);
                 self.fail(context, request, error);
             }
@@ -406,12 +407,36 @@ impl GroupLeader {
     }
 }
 
+/// The mode in which each of a statement's writes locks its row. A row that gets a new value in a unique index
+/// changes a key, since a foreign key could refer to that; its new entry names it.
+pub fn write_modes<'a>(
+    tables: &'a [Arc<Table>],
+    writes: &'a [RowWrite],
+) -> impl Iterator<Item = Mode> + 'a {
+    let rekeyed = LazyCell::new(move || {
+        let mut rows = Set::new();
+        for table in tables {
+            for index in table.indexes.iter().filter(|it| it.keeps_columns()) {
+                let entries = writes.iter().filter(|write| write.table.oid == index.oid);
+                rows.extend(entries.filter_map(|entry| Some((table.oid, entry.row.as_ref()?))));
+            }
+        }
+        rows
+    });
+    writes.iter().map(move |write| {
+        let mode = mode_of_write(write.seen != Seen::Nothing, write.row.is_some());
+        let keeps_keys = mode < Mode::Update && !rekeyed.contains(&(write.table.oid, &write.key));
+        if keeps_keys { mode } else { Mode::Update }
+    })
+}
+
 /// Writes that are latched and looked up: others are of a row that is among them.
 fn compared(writes: &[RowWrite]) -> impl Iterator<Item = &RowWrite> {
     writes.iter().filter(|write| write.seen != Seen::Covered)
 }
 
-fn too_much_returned(bytes_max: usize) -> Error {
+/// The error for more returned rows than a statement may hold back.
+pub fn too_much_returned(bytes_max: usize) -> Error {
     Error::new(sqlstate::OUT_OF_MEMORY, "out of memory")
         .with_detail(format!("The rows to return take over {bytes_max} bytes."))
         .with_hint("Return fewer rows or columns, or change fewer rows at once.")

@@ -6,14 +6,14 @@ use phantom_mvcc::Reader;
 use phantom_sql::execute::{Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget};
 
 use crate::leader::rows::rows_for;
-use crate::leader::storage::GroupStorage;
 use crate::leader::transactions::snapshots::StorageCheck;
 use crate::leader::turns::cancelled;
 use crate::leader::work::Rows;
+use phantom_sql::execute::Storage;
 
 /// So much of what a statement writes is handed over at once, in bytes: the node's thread locks and
 /// compares it in some milliseconds.
-const PART_BYTES: usize = 512 << 10;
+pub(super) const PART_BYTES: usize = 512 << 10;
 
 /// A query that runs.
 pub struct Running {
@@ -26,28 +26,58 @@ pub struct Running {
     pub(super) writes: std::vec::IntoIter<RowWrite>,
     /// What else it has come to.
     pub(super) finished: Option<Finished>,
-    pub(super) storage: Arc<GroupStorage>,
+    pub(super) storage: Arc<dyn Storage>,
     pub(super) budget: StepBudget,
     /// How much it writes before it hands that over in parts, in bytes.
     pub(super) intents_from_bytes: usize,
+    /// The size of those parts.
+    pub(super) part_bytes: usize,
     pub(super) is_local: bool,
     pub(super) is_cancelled: Arc<AtomicBool>,
 }
 
 /// A query that has come home from its worker.
 pub struct Stepped {
-    pub(super) running: Box<Running>,
-    pub(super) result: Result<Progress>,
+    /// The query.
+    pub running: Box<Running>,
+    /// What its step has come to.
+    pub result: Result<Progress>,
 }
 
-pub(super) enum Progress {
+/// The result of a step.
+pub enum Progress {
+    /// Rows to return.
     Rows(Vec<Rows>),
     /// Some of what it writes.
     Writes(Vec<RowWrite>),
+    /// Its end.
     Done(Finished),
 }
 
 impl Running {
+    /// A query that runs at its gateway. Its writes are split among groups, so it hands over larger parts.
+    pub fn spanning(
+        input: FragmentInput,
+        storage: Arc<dyn Storage>,
+        check: Option<(StorageCheck, Reader)>,
+        intents_from_bytes: usize,
+        is_cancelled: Arc<AtomicBool>,
+    ) -> Box<Self> {
+        Box::new(Self {
+            check,
+            input: Some(Box::new(input)),
+            fragment: None,
+            writes: Vec::new().into_iter(),
+            finished: None,
+            storage,
+            budget: StepBudget::WORKER,
+            intents_from_bytes,
+            part_bytes: intents_from_bytes,
+            is_local: true,
+            is_cancelled,
+        })
+    }
+
     /// Takes a step, on a worker; itself if that has come to nothing yet.
     pub fn step(mut self: Box<Self>) -> std::result::Result<Stepped, Box<Self>> {
         let progress = if self.is_cancelled.load(Ordering::Relaxed) {
@@ -102,7 +132,7 @@ impl Running {
         let is_in_part = |write: &&RowWrite| {
             let is_first = bytes == 0;
             bytes += write.size_bytes();
-            is_first || bytes <= PART_BYTES
+            is_first || bytes <= self.part_bytes
         };
         let count = self.writes.as_slice().iter().take_while(is_in_part).count();
         Some(Progress::Writes(self.writes.by_ref().take(count).collect()))

@@ -93,12 +93,21 @@ impl GroupLeader {
         self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
     }
 
+    /// The advisory locks of a session.
+    pub(in crate::leader) fn advisory_locks_of(&self, held: Option<Held>) -> Vec<(Vec<u8>, Mode)> {
+        held.map(|held| self.admissions.held_by(held.grant.owner)).unwrap_or_default()
+    }
+
+    /// The pids of the sessions that hold or want locks, by owner.
+    pub(in crate::leader) fn pids(&self) -> Map<u64, u32> {
+        let active = self.active.values().map(|active| (active.scope.owner, active.scope.pid));
+        active.chain(self.transactions.values().map(|it| (it.owner, it.pid))).collect()
+    }
+
     /// All advisory locks, those on schemas, and those on rows for which somebody waits.
     pub(in crate::leader) fn shown_locks(&self) -> Vec<(Vec<u8>, u64)> {
         let schemas = RelationId::schema(RelationId::ADVISORY.set);
-        let mut pids: Map<u64, u32> = Map::new();
-        pids.extend(self.active.values().map(|active| (active.scope.owner, active.scope.pid)));
-        pids.extend(self.transactions.values().map(|it| (it.owner, it.pid)));
+        let pids = self.pids();
         let is_wanted = |key: &[u8]| {
             let relation = RelationId::parse(key).map(|(relation, _)| relation);
             relation.is_some_and(|it| it == RelationId::ADVISORY || it == schemas)

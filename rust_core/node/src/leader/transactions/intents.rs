@@ -12,24 +12,24 @@
 //!   The next one aborts whatever it finds open before it lets anybody write.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Timestamp, mutant};
+use phantom_base::{Set, Timestamp, mutant};
 use phantom_lsm::Keyspace;
 use phantom_mvcc::key::{DATA, RelationId, value_of};
-use phantom_mvcc::{Asked, Fate, Mode};
+use phantom_mvcc::{Asked, Fate, Mode, Own};
 use phantom_raft::Outcome;
 use phantom_sql::bound::WhenTaken;
-use phantom_sql::catalog::Table;
+
 use phantom_sql::execute::{RowWrite, concurrent_update};
 
 use super::locks::not_available;
 use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::admit::deadlock;
-use crate::leader::commit::{bound_to, check_write_bytes, own_of};
-use crate::leader::storage::whole_key;
+use crate::leader::commit::{KeyedWrite, check_write_bytes};
+
 use crate::leader::turns::cancelled;
-use crate::leader::work::Fragment;
+use crate::leader::work::{Fragment, ShardWork, Verdict};
 use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};
-use crate::replication::entry::{NewEntry, TxnId};
+use crate::replication::entry::{BoundTable, NewEntry, TxnId};
 
 /// Intents that nobody commits any more.
 #[derive(Debug, Default)]
@@ -100,12 +100,12 @@ impl GroupLeader {
 
     /// Writes rows that a request holds the latches of, and that are what it takes them for. Then the
     /// statement is answered, or goes on if it has more.
-    pub(in crate::leader) fn write_intents(
+    pub(in crate::leader) fn write_intents<'a>(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        tables: &[Arc<Table>],
-        writes: &[RowWrite],
+        tables: &[BoundTable],
+        writes: impl Iterator<Item = KeyedWrite<'a>>,
         then: Option<Answer>,
     ) {
         if !self.is_in_its_term(request) {
@@ -114,7 +114,13 @@ impl GroupLeader {
         if let Err(error) = self.check_schema(context.shared, request, tables) {
             return self.prove(context, request, true, Err(error));
         }
-        let Some(at) = context.replica.tick() else {
+        // Even beside prepared parts, which commit at odd timestamps.
+        let at = if self.shards.prepared.is_empty() {
+            context.replica.tick()
+        } else {
+            context.tick_with_parity(0)
+        };
+        let Some(at) = at else {
             return self.await_stamp(context, request, then);
         };
         phantom_base::mark!("a_transaction_writes_intents");
@@ -122,22 +128,26 @@ impl GroupLeader {
         let active = self.get(request);
         let (txn, owner) = (active.scope.txn, active.scope.owner);
         // Over a row that lies at the gateway nobody would see an intent.
-        let is_at_home = |write: &&RowWrite| active.overlay.get(&whole_key(write)).is_some();
-        let (at_home, new): (Vec<_>, Vec<_>) = writes.iter().partition(is_at_home);
-        active.kept.extend(at_home.into_iter().map(own_of));
+        let (at_home, new): (Vec<_>, Vec<_>) =
+            writes.partition(|(key, ..)| active.overlay.get(key).is_some());
+        let is_removal = at_home.iter().chain(&new).all(|(_, row, _)| row.is_none());
+        active.kept.extend(
+            at_home
+                .into_iter()
+                .map(|(key, row, seen)| (key, Own { row: row.map(Arc::from), seen })),
+        );
         let mut keys = Vec::with_capacity(new.len());
-        let mut entry = NewEntry::intents(txn, &bound_to(tables), |ops| {
+        let mut entry = NewEntry::intents(txn, tables, |ops| {
             Fate::Pending.write(group, at, ops);
-            for write in new {
-                let key = whole_key(write);
-                match &write.row {
+            for (key, row, _) in new {
+                match row {
                     Some(row) => ops.put_at(Keyspace(DATA), &key, at.0, &value_of(row)),
                     None => ops.delete_at(Keyspace(DATA), &key, at.0),
                 };
                 keys.push(key);
             }
         });
-        entry.is_removal = writes.iter().all(|write| write.row.is_none());
+        entry.is_removal = is_removal;
         let bytes = entry.body_bytes();
         let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
@@ -208,6 +218,10 @@ impl GroupLeader {
             // It has had the lock of that row, and has lost it.
             return self.fail(context, request, concurrent_update());
         }
+        if let Job::Shard(ShardWork::Apply(_, false)) = active.job {
+            self.release(request);
+            return self.give_verdict(context, request, Verdict::Busy);
+        }
         phantom_base::mark!("a_write_waits_for_intents");
         active.stage = Stage::Intents(at);
         let (owner, mark) = (active.scope.owner, active.scope.mark);
@@ -238,15 +252,18 @@ impl GroupLeader {
     }
 
     /// The table of which a request wants rows at once or not at all.
-    fn will_not_wait(&self, request: RequestId) -> Option<Arc<Table>> {
+    fn will_not_wait(&self, request: RequestId) -> Option<String> {
         match &self.active.get(&request)?.job {
             Job::Point(job) => {
                 job.lock().filter(|lock| lock.taken == WhenTaken::Fail)?;
-                job.tables().first().cloned()
+                job.tables().first().map(|table| table.name.clone())
             }
             Job::Steps(job) => {
                 let row = job.locks().iter().find(|row| row.taken == WhenTaken::Fail)?;
-                Some(Arc::clone(&row.table))
+                Some(row.table.name.clone())
+            }
+            Job::Shard(ShardWork::Apply(apply, _)) => {
+                Some(apply.nowait_table.clone()).filter(|name| !name.is_empty())
             }
             _ => None,
         }
@@ -262,10 +279,14 @@ impl GroupLeader {
         }
     }
 
-    /// Gives up what former leaders have left open: none of it was committed.
-    pub(in crate::leader) fn give_up_open_intents(&mut self, context: &Context<'_>) {
+    /// Gives up the intents that former leaders have left open, except those of `prepared` parts.
+    pub(in crate::leader) fn give_up_open_intents(
+        &mut self,
+        context: &Context<'_>,
+        prepared: &Set<Timestamp>,
+    ) {
         let open = context.shared.horizon.pending(self.group);
-        self.give_up_intents(open);
+        self.give_up_intents(open.into_iter().filter(|at| !prepared.contains(at)));
     }
 
     /// Another leader decides what becomes of them.

@@ -9,7 +9,7 @@ use phantom_sql::catalog::Table;
 use phantom_sql::statement::Planned;
 
 use crate::leader::active::{Job, Stage};
-use crate::leader::storage::{TakenRows, relation_of};
+use crate::leader::storage::{TakenRows, relation_of, whole_key_of};
 use crate::leader::{Context, GroupLeader, RequestId};
 
 /// What a row lock takes while it is held, about.
@@ -39,7 +39,7 @@ impl GroupLeader {
         let active = self.active.get(&request)?;
         let owner = active.scope.owner;
         let is_taken = |table: &Table, key: &[u8], strength| {
-            self.admissions.is_taken(owner, &relation_of(table).key(key), mode_of(strength))
+            self.admissions.is_taken(owner, &whole_key_of(table, key), mode_of(strength))
         };
         match &active.job {
             Job::Point(job) => {
@@ -71,6 +71,7 @@ impl GroupLeader {
 
     /// A request waits for locks from now on, as long as its session lets it.
     pub(in crate::leader) fn begin_to_wait(&mut self, context: &Context<'_>, request: RequestId) {
+        self.watch_wait(context, request);
         let active = self.active.get_mut(&request).expect("a request in hand is active");
         if active.lock_timeout_ms > 0 {
             let timeout_ns = Nanos::from(active.lock_timeout_ms) * 1_000_000;
@@ -102,13 +103,14 @@ impl GroupLeader {
 
     /// When the first of those that wait for locks gives up.
     pub fn next_deadline(&self) -> Option<Nanos> {
-        self.deadlines.first().map(|(until, _)| *until)
+        let first = self.deadlines.first().map(|(until, _)| *until);
+        first.into_iter().chain(self.shards.next_deadline()).min()
     }
 }
 
 /// Others have a row that a statement does not want to wait for.
-pub fn not_available(table: &Table) -> Error {
-    let message = format!("could not obtain lock on row in relation \"{}\"", table.name);
+pub fn not_available(table: &str) -> Error {
+    let message = format!("could not obtain lock on row in relation \"{table}\"");
     Error::new(sqlstate::LOCK_NOT_AVAILABLE, message)
 }
 

@@ -27,11 +27,11 @@ use phantom_sql::execute::StoredRow;
 use phantom_types::Share;
 
 use super::active::Active;
-use super::work::{Finish, FlowId, Fragment, Grant, Held, Level, Origin, Staleness};
+use super::work::{Finish, FlowId, Fragment, Grant, Held, Level, Origin, Staleness, Visit};
 use super::{Context, GroupLeader, RequestId, Shared};
 use crate::replication::entry::TxnId;
 use intents::key_of_intents;
-use reads::ReadSet;
+pub(super) use reads::ReadSet;
 pub(super) use recent::Recent;
 
 /// Locks are owned under the number of a transaction's first request with this bit: a statement may read again
@@ -49,9 +49,11 @@ pub(super) struct Transaction {
     marks: Vec<(FlowId, usize)>,
     /// Keeps the versions of its snapshot.
     snapshot: Option<Reading>,
+    /// The timestamp of its snapshot, once it has one.
+    read_ts: Option<Timestamp>,
     /// Whether what it has read must still stand when it commits.
     is_serializable: bool,
-    reads: ReadSet,
+    pub(super) reads: ReadSet,
     /// What it has written that is too much for its gateway.
     intents: Set<Timestamp>,
     /// What else it has written, where its gateway is another node and need not send it again.
@@ -67,14 +69,17 @@ pub(super) struct Transaction {
 
 impl Transaction {
     /// One of a gateway, with locks under a number of its own.
-    fn new(scope: &Scope, gateway: NodeId) -> Self {
-        let (owner, level, has_former_reads) = (scope.owner, scope.level, scope.read_ts.is_some());
+    fn new(scope: &Scope, gateway: NodeId, visit: Visit) -> Self {
+        let (owner, level) = (scope.owner, scope.level);
+        let has_former_reads =
+            visit != Visit::First && scope.read_ts.is_some() || visit == Visit::Again;
         Self {
             owner,
             pid: scope.pid,
             gateway,
             marks: Vec::new(),
             snapshot: None,
+            read_ts: None,
             is_serializable: level == Level::Serializable,
             reads: ReadSet::default(),
             intents: Set::new(),
@@ -84,11 +89,6 @@ impl Transaction {
             has_former_reads,
             is_ending: false,
         }
-    }
-
-    /// The timestamp of its snapshot, once it has one.
-    fn snapshot_at(&self) -> Option<Timestamp> {
-        self.snapshot.as_ref().map(Reading::at)
     }
 }
 
@@ -129,15 +129,22 @@ impl Scope {
 impl GroupLeader {
     /// A request becomes a part of its transaction, which is known from now on if it outlives the request.
     /// A commit takes its transaction's locks with it: they go when it ends.
-    pub(super) fn enter(&mut self, mut scope: Scope, origin: Origin, commits: bool) -> Scope {
+    pub(super) fn enter(
+        &mut self,
+        mut scope: Scope,
+        origin: Origin,
+        (commits, visit): (bool, Visit),
+    ) -> Scope {
         if commits {
             if let Some(transaction) = self.transactions.get_mut(&scope.txn) {
                 transaction.is_ending = true;
                 scope.owner = transaction.owner;
             }
         } else if scope.keeps() {
-            let new = || Transaction::new(&scope, origin.gateway);
+            let new = || Transaction::new(&scope, origin.gateway, visit);
             let transaction = self.transactions.entry(scope.txn).or_insert_with(new);
+            transaction.is_serializable |= scope.level == Level::Serializable;
+            transaction.read_ts = transaction.read_ts.or(scope.read_ts);
             if transaction.is_serializable {
                 self.recent.begin();
             }
@@ -185,6 +192,7 @@ impl GroupLeader {
         scope.read_ts = Some(at);
         let txn = scope.txn;
         let Some(transaction) = self.transactions.get_mut(&txn) else { return false };
+        transaction.read_ts = Some(at);
         if transaction.snapshot.is_none() {
             transaction.snapshot = context.shared.horizon.read(group, at, &Arc::default());
         }
@@ -278,9 +286,11 @@ impl GroupLeader {
         // One that is not known here has read at a leader of the past.
         let transaction = self.transactions.get(&txn);
         let stands = transaction.is_some_and(|transaction| {
-            let snapshot = transaction.snapshot_at();
-            let leaves = |at| self.recent.leaves(&transaction.reads, at);
-            !transaction.has_former_reads && snapshot.is_some_and(leaves)
+            let reads = &transaction.reads;
+            let leaves =
+                |at| self.recent.leaves(reads, at) && !self.shards.prepared.writes_into(reads);
+            !transaction.has_former_reads
+                && (reads.is_empty() || transaction.read_ts.is_some_and(leaves))
         });
         if stands || mutant!("reads_not_compared") {
             return Ok(());
@@ -307,15 +317,32 @@ impl GroupLeader {
         }
     }
 
-    /// Lets go all that an owner has locked.
+    /// Releases all locks of an owner, unless it is a prepared part.
     pub(super) fn let_go(&mut self, owner: Owner) {
-        if self.admissions.is_writing(owner) {
+        if self.admissions.is_writing(owner) && self.shards.prepared.owners().all(|it| it != owner)
+        {
             self.freed.extend(self.admissions.finish(owner));
         }
-        if self.recent.is_kept() {
-            let live = self.transactions.values().filter(|it| it.is_serializable);
-            self.recent.forget(live.map(|it| it.snapshot_at().unwrap_or(Timestamp::MIN)).min());
+        if self.recent.is_kept_for_transactions() {
+            self.recent.forget(self.oldest_serializable());
         }
+    }
+
+    /// The oldest snapshot of the serializable transactions that are known here.
+    pub(super) fn oldest_serializable(&self) -> Option<Timestamp> {
+        let live = self.transactions.values().filter(|it| it.is_serializable);
+        live.map(|it| it.read_ts.unwrap_or(Timestamp::MIN)).min()
+    }
+
+    /// The receipt of a transaction that is known here, and whose commit has not begun.
+    pub(super) fn receipt_of(&self, txn: TxnId) -> Option<Grant> {
+        let transaction = self.transactions.get(&txn).filter(|it| !it.is_ending)?;
+        Some(Grant { term: self.term?, owner: transaction.owner })
+    }
+
+    /// Whether a transaction's commit or Prepare is under way.
+    pub(super) fn is_ending(&self, txn: TxnId) -> bool {
+        self.transactions.get(&txn).is_some_and(|it| it.is_ending)
     }
 
     /// A commit has come to its end, whatever that was.

@@ -47,6 +47,11 @@ impl ReadSet {
         }
     }
 
+    /// Whether nothing was read.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty() && self.spans.is_empty()
+    }
+
     /// Whether a key was read, or its absence.
     pub fn has(&self, key: &[u8]) -> bool {
         let is_in =

@@ -13,40 +13,49 @@ use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Admissions, Mode, Owner, Reads};
 use phantom_sql::catalog::Table;
 
-use crate::catalog::{number_key, own_objects};
+use crate::catalog::number_key;
 use crate::leader::active::Job;
 use crate::leader::shared::{Shared, stale_schema};
+use crate::leader::work::{ShardWork, Then};
 use crate::leader::{GroupLeader, RequestId};
+use crate::replication::entry::BoundTable;
 use crate::replication::entry::TxnId;
+use phantom_mvcc::Overlay;
 
 /// The mode in which writers hold the schema keys of their tables.
 pub const WRITER: Mode = Mode::Share;
 
-/// The key that says a table's version.
+/// The key that says a table's version, beside its descriptor.
 pub fn schema_key(table: &Table) -> Vec<u8> {
-    RelationId::schema(table.colocation).key(&number_key(table.oid))
+    schema_key_in(table.colocation, table.oid)
+}
+
+/// The same in a set: each shard of a distributed table has a key of its own.
+pub fn schema_key_in(set: u32, oid: u32) -> Vec<u8> {
+    RelationId::schema(set).key(&number_key(oid))
 }
 
 /// The locks on schema keys, from the point of view of one owner.
 #[derive(Clone, Copy)]
 pub struct SchemaLocks<'a> {
     admissions: &'a Admissions,
+    set: u32,
     owner: Owner,
 }
 
 impl SchemaLocks<'_> {
     /// Whether another owner keeps writers out of a table or sequence, or waits to.
-    pub fn is_closed(self, table: &Table) -> bool {
-        let schema = RelationId::schema(table.colocation);
+    pub fn is_closed(self, oid: u32) -> bool {
+        let schema = RelationId::schema(self.set);
         !self.admissions.is_free(&schema.prefix(), &schema.end())
-            && self.admissions.is_taken(self.owner, &schema_key(table), WRITER)
+            && self.admissions.is_taken(self.owner, &schema_key_in(self.set, oid), WRITER)
     }
 }
 
 impl GroupLeader {
     /// The locks on schema keys as an owner sees them.
     pub(in crate::leader) fn schema_locks_for(&self, owner: Owner) -> SchemaLocks<'_> {
-        SchemaLocks { admissions: &self.admissions, owner }
+        SchemaLocks { admissions: &self.admissions, set: self.set(), owner }
     }
 
     /// The same for a transaction, which is `new` as an owner unless it is known here.
@@ -58,7 +67,7 @@ impl GroupLeader {
     /// for a change that commits below the snapshot. Otherwise it could see rows that its next statement misses.
     pub(in crate::leader) fn with_schema_changes(&self, request: RequestId, reads: Reads) -> Reads {
         let active = self.active.get(&request).expect("a request in hand is active");
-        let is_changing = |table: &Arc<Table>| self.is_changing(active.scope.owner, table);
+        let is_changing = |table: &Arc<Table>| self.is_changing(active.scope.owner, table.oid);
         if active.scope.has_snapshot() && active.job.tables().iter().any(is_changing) {
             return Reads::Span(Vec::new(), vec![u8::MAX]);
         }
@@ -66,34 +75,26 @@ impl GroupLeader {
     }
 
     /// The schema keys that a request takes beside its rows.
-    pub(in crate::leader) fn schema_locks(
-        &self,
-        shared: &Shared,
-        request: RequestId,
-    ) -> Vec<(Vec<u8>, Mode)> {
+    pub(in crate::leader) fn schema_locks(&self, request: RequestId) -> Vec<(Vec<u8>, Mode)> {
         let active = self.active.get(&request).expect("a request in hand is active");
-        let owner = active.scope.owner;
-        let share = |table: &Arc<Table>| (schema_key(table), WRITER);
-        match &active.job {
-            Job::Commit(bound) => {
-                let snapshot = shared.catalog.snapshot();
-                let tables = bound.iter().filter_map(|it| snapshot.table_by_oid(it.oid));
-                tables.map(share).collect()
+        let mode = match &active.job {
+            Job::Steps(job) if job.takes_tables() => Mode::Update,
+            Job::Shard(ShardWork::Apply(apply, _)) if apply.then == Then::HoldTables => {
+                Mode::Update
             }
-            Job::Steps(job) if job.takes_tables() => {
-                job.tables().iter().map(|table| (schema_key(table), Mode::Update)).collect()
-            }
-            job if active.scope.keeps() => job.tables().iter().map(share).collect(),
-            job => {
-                let tables = job.tables().iter();
-                tables.filter(|table| self.is_changing(owner, table)).map(share).collect()
-            }
-        }
+            _ => WRITER,
+        };
+        let is_alone =
+            !active.scope.keeps() && !matches!(active.job, Job::Commit(_)) && mode == WRITER;
+        let is_wanted =
+            |table: &BoundTable| !is_alone || self.is_changing(active.scope.owner, table.oid);
+        let tables = active.job.bound_tables().into_iter().filter(is_wanted);
+        tables.map(|table| (schema_key_in(self.set(), table.oid), mode)).collect()
     }
 
     /// Whether somebody else changes a table, or waits to.
-    fn is_changing(&self, owner: Owner, table: &Table) -> bool {
-        self.schema_locks_for(owner).is_closed(table)
+    fn is_changing(&self, owner: Owner, oid: u32) -> bool {
+        self.schema_locks_for(owner).is_closed(oid)
     }
 
     /// Whether the transaction of a request has the schemas of its tables to itself, and has had them since
@@ -108,8 +109,13 @@ impl GroupLeader {
     /// Whether the tables of a request are those that it was bound to.
     pub(in crate::leader) fn has_its_schema(&self, shared: &Shared, request: RequestId) -> bool {
         let active = self.active.get(&request).expect("a request in hand is active");
-        let own = own_objects(&active.overlay);
-        own.is_ok_and(|own| shared.catalog.has_schema_of(active.job.tables(), &own))
+        let tables = active.job.bound_tables();
+        tables.iter().all(|table| self.is_current(shared, &active.overlay, *table))
+    }
+
+    /// Whether a table's schema key in this group has the version that a statement was bound to.
+    fn is_current(&self, shared: &Shared, own: &Overlay, table: BoundTable) -> bool {
+        shared.catalog.schema_version(self.set(), table.oid, own) == Some(table.version)
     }
 
     /// Whether tables are still those that a request was bound to, and nobody is about to change them.
@@ -122,14 +128,13 @@ impl GroupLeader {
         &self,
         shared: &Shared,
         request: RequestId,
-        tables: &[Arc<Table>],
+        tables: &[BoundTable],
     ) -> Result<(), Error> {
         let active = self.active.get(&request).expect("a request in hand is active");
-        let (owner, own) = (active.scope.owner, own_objects(&active.overlay)?);
-        let is_changing = |table: &Arc<Table>| self.is_changing(owner, table);
-        if !shared.catalog.has_schema_of(tables, &own) || tables.iter().any(is_changing) {
-            return Err(stale_schema());
-        }
-        Ok(())
+        let is_stale = |table: &BoundTable| {
+            !self.is_current(shared, &active.overlay, *table)
+                || self.is_changing(active.scope.owner, table.oid)
+        };
+        if tables.iter().any(is_stale) { Err(stale_schema()) } else { Ok(()) }
     }
 }

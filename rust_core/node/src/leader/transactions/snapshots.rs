@@ -28,6 +28,11 @@ pub struct StorageCheck {
 }
 
 impl StorageCheck {
+    /// A check of these committed tables against a transaction's snapshot.
+    pub fn of(tables: Vec<Arc<Table>>) -> Self {
+        Self { tables, is_of_replica: false }
+    }
+
     /// Whether there is nothing to check.
     pub fn is_empty(&self) -> bool {
         self.tables.is_empty()
@@ -84,7 +89,9 @@ impl GroupLeader {
             }
             Ok(Cached::Miss) | Err(_) => false,
         };
-        let doubtful = committed.filter(|it| it.colocation != NOBODYS && !is_unchanged(it));
+        // A gateway sends a shard only statements whose tables are as old as their snapshot.
+        let local = committed.filter(|it| it.colocation != NOBODYS && !it.is_distributed());
+        let doubtful = local.filter(|it| !is_unchanged(it));
         let is_of_replica = active.scope.staleness.is_some();
         StorageCheck { tables: doubtful.cloned().collect(), is_of_replica }
     }
@@ -97,7 +104,7 @@ impl GroupLeader {
     ) -> Option<View> {
         let active = self.active.get(&request)?;
         // Constraint checks come without the timestamp of their transaction's snapshot.
-        let known = || self.transactions.get(&active.scope.txn)?.snapshot_at();
+        let known = || self.transactions.get(&active.scope.txn)?.read_ts;
         let at = active.scope.read_ts.or_else(known)?;
         let reading = context.shared.horizon.read(self.group, at, &active.scope.intents)?;
         Some(View::new(Reader::new(Arc::clone(&context.shared.engine), reading), &active.overlay))

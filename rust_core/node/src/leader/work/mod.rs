@@ -4,10 +4,11 @@
 //! it travelled. Rows go back likewise: as a batch here, encoded to a peer.
 //!
 //! ```text
-//! replies  what is answered
+//! replies  what is answered     shards  requests of statements and commits that span groups
 //! ```
 
 mod replies;
+mod shards;
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, Term, Timestamp};
@@ -17,6 +18,10 @@ use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext};
 
 pub use self::replies::{Kept, Reply, Rows, SystemRows};
+pub use self::shards::{
+    Apply, Fence, KeyRange, LockWait, PartState, Prepare, Resolution, RowLock, ShardReply,
+    ShardWork, Then, Verdict,
+};
 use crate::replication::entry::{BoundTable, TxnId};
 
 /// A request has a copy of the values that a peer has sent, and so has what runs it.
@@ -73,11 +78,25 @@ pub struct Fragment {
     /// The only term in which it may be carried out, where its gateway finds out what has become of it if it
     /// loses its leader; 0 is any.
     pub in_term: Term,
+    /// Whether its transaction has been at this group before.
+    pub visit: Visit,
     /// How old what it reads may be: then a replica of its gateway's node runs it, and no leader need be
     /// asked. It never travels.
     pub staleness: Option<Box<Staleness>>,
     /// What to do.
     pub work: Work,
+}
+
+/// Whether a transaction has been at a group before. A leader that registers a tracked transaction
+/// sends a receipt first, so without one the transaction has learned nothing of the group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Visit {
+    /// A member of the cluster does not know receipts, or the request is in no transaction.
+    Untracked,
+    /// The gateway has no receipt.
+    First,
+    /// It has one.
+    Again,
 }
 
 /// How old what a replica has applied may be for who reads it.
@@ -148,6 +167,7 @@ impl Fragment {
             budget: StepBudget::WORKER,
             catalog_version,
             in_term: ANY_TERM,
+            visit: Visit::Untracked,
             staleness: None,
             work,
         }
@@ -156,7 +176,7 @@ impl Fragment {
     /// Whether it is a transaction by itself.
     pub fn is_autocommit(&self) -> bool {
         let commits = (self.level, self.finish) == (Level::ReadCommitted, Finish::Commit);
-        let commits_others = matches!(self.work, Work::Commit(_));
+        let commits_others = self.work.ends_transaction();
         commits && self.read_ts.is_none() && self.overlay.is_empty() && !commits_others
     }
 }
@@ -178,6 +198,8 @@ pub enum Work {
     Locks,
     /// Whether its transaction has committed, which the leader of this term was given.
     Ask(Term),
+    /// A part of a statement or commit that spans groups.
+    Shard(ShardWork),
 }
 
 /// A lock, or somebody who waits for one, as a number.
@@ -268,6 +290,11 @@ pub enum Call {
 }
 
 impl Work {
+    /// Whether it is a commit or a Prepare.
+    pub fn ends_transaction(&self) -> bool {
+        matches!(self, Self::Commit(_) | Self::Shard(ShardWork::Prepare(_)))
+    }
+
     /// Bytes that it takes for as long as it lasts. What the node does on its own account is small,
     /// and goes on whatever statements hold.
     pub fn size_bytes(&self) -> usize {
@@ -278,7 +305,8 @@ impl Work {
             | Self::Commit(_)
             | Self::Advisory(_)
             | Self::Locks
-            | Self::Ask(_) => 0,
+            | Self::Ask(_)
+            | Self::Shard(_) => 0,
         }
     }
 
@@ -289,12 +317,14 @@ impl Work {
                 Call::Local { .. } => 0,
                 call @ Call::Remote { .. } => COPIES * call.size_bytes(),
             },
+            Self::Shard(ShardWork::Apply(apply, _)) => apply.size_bytes(),
             Self::ReadRows(_)
             | Self::WriteRows(_)
             | Self::Commit(_)
             | Self::Advisory(_)
             | Self::Locks
-            | Self::Ask(_) => 0,
+            | Self::Ask(_)
+            | Self::Shard(_) => 0,
         }
     }
 }
@@ -373,4 +403,6 @@ pub enum ToLeader {
     Leave(GroupId, TxnId, Vec<(Vec<u8>, Option<Mode>)>),
     /// One that goes on takes back what its flows have done, from this one on.
     Undo(GroupId, TxnId, FlowId),
+    /// The outcome of a commit across groups may be deleted.
+    Forget(GroupId, TxnId),
 }

@@ -4,7 +4,7 @@ use phantom_base::{Error, NodeId, Timestamp};
 use phantom_mvcc::Own;
 use phantom_types::{Batch, SequenceNews};
 
-use super::Grant;
+use super::{Grant, ShardReply};
 
 /// Rows of system relations with their versions, for each span.
 pub type SystemRows = Vec<Vec<(Vec<u8>, u64)>>;
@@ -33,6 +33,10 @@ pub enum Reply {
     NeedPlan,
     /// Rows of system relations, for each span.
     SystemRows(SystemRows),
+    /// The receipt for a transaction that this leader has registered; the request goes on.
+    Registered(Grant),
+    /// The end of a `ShardWork`.
+    Shard(ShardReply),
 }
 
 /// What a statement leaves to its transaction.

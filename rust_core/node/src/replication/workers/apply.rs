@@ -222,7 +222,7 @@ impl<'a> Chunk<'a> {
                 .map_err(|error| Error::Damaged(format!("{gid}: entry {}: {error}", mark.index)))?;
             if let Decoded::Batch(batch) = decoded {
                 let seen_from = seen_from(batch.ops);
-                mark.newest = seen_from.unwrap_or(mark.newest);
+                mark.newest = mark.newest.max(seen_from.unwrap_or_default());
                 let (index, term) = (mark.index, Term(*term));
                 batches.push(Applied { gid, index, term, batch, seen_from });
             }

@@ -1,7 +1,7 @@
 //! The rows that a schema change writes: descriptors, names, and schema keys, which say what it was
 //! decided for.
 
-use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_mvcc::key::RelationId;
 use phantom_sql::catalog::{Access, CatalogSnapshot, Object, Table};
 use phantom_types::SCHEMAS;
@@ -55,6 +55,28 @@ pub fn puts(
         }
     }
     Ok(puts)
+}
+
+/// The schema keys that changed tables get or lose in shards, by set. The key beside a table's descriptor guards
+/// them all, so nothing is compared.
+pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, Vec<RowPut>> {
+    let shards =
+        |table: Option<&Table>| table.filter(|it| it.is_distributed()).map_or(0..0, Table::sets);
+    let mut puts: Map<u32, Vec<RowPut>> = Map::new();
+    for (oid, object) in objects {
+        let old = shards(catalog.table_by_oid(*oid).map(|table| &**table));
+        let new = shards(object.as_ref().and_then(Object::table));
+        for set in old.chain(new.clone()).collect::<Set<u32>>() {
+            let value = object.as_ref().filter(|_| new.contains(&set)).map(schema_value);
+            puts.entry(set).or_default().push(put(
+                RelationId::schema(set),
+                number_key(*oid),
+                value,
+                Expected::Anything,
+            ));
+        }
+    }
+    puts
 }
 
 /// What is left to be known of tables that are emptied.

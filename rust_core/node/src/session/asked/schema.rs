@@ -31,10 +31,12 @@ use super::super::slow::Wait;
 use super::super::state::{Again, Session};
 use super::super::{Below, SessionId, Sessions};
 use super::WRITES;
-use super::rows::{emptied, puts, schema_put};
+use super::rows::{emptied, puts, schema_put, shard_puts};
 use crate::catalog::OwnObjects;
+use crate::catalog::group_of_set;
 use crate::leader::work::{Call, Query, RowPut, Work};
 use crate::replication::refuse_unnamed;
+use crate::span::Request;
 use crate::{CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SHARDS};
 
 /// A schema change that runs, or the commit of some.
@@ -53,6 +55,8 @@ pub struct Change {
     enforces: bool,
     /// It waits for the schemas whose tables it changes.
     takes_schemas: bool,
+    /// The schema keys to write in shards, by set, once the descriptors are written.
+    shard_puts: Map<u32, Vec<RowPut>>,
 }
 
 impl Change {
@@ -182,6 +186,8 @@ impl Sessions {
         }
         change.notices = notices;
         change.rules = new_rules(&change.catalog, &objects);
+        change.shard_puts = shard_puts(&change.catalog, &objects);
+        let has_shards = !change.shard_puts.is_empty();
         let role = role_of(&change.catalog, session.pg.settings().role());
         let known = if empties {
             emptied(&change.catalog, objects.iter().map(|(oid, _)| oid))
@@ -194,6 +200,9 @@ impl Sessions {
                 self.end_running(below, id, end);
             }
             Ok(puts) => {
+                if has_shards {
+                    self.begin_implicit_transaction(below, id);
+                }
                 let group = self.catalog.group();
                 self.give(below, id, group, Work::WriteRows([puts, known].concat()));
             }
@@ -216,6 +225,16 @@ impl Sessions {
         let (Some(change), Outcome::Done { notices, .. }) = (change, &end) else {
             return Some(end);
         };
+        if !change.shard_puts.is_empty() {
+            let puts = std::mem::take(&mut change.shard_puts).into_iter();
+            let requests =
+                puts.map(|(set, puts)| (group_of_set(set), Work::WriteRows(puts))).collect();
+            change.notices.clone_from(notices);
+            change.enforces = true;
+            let caller = self.caller(below, id);
+            self.submit_job(below, id, Request::Each(caller, requests));
+            return None;
+        }
         let Some((oid, rules)) = change.rules.pop() else { return Some(end) };
         let formulas = match statement.as_ref().map(|statement| &statement.body) {
             Some(Body::Schema(change)) => {

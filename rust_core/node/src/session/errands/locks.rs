@@ -16,6 +16,7 @@ use crate::replication::entry::TxnId;
 use crate::session::slow::Wait;
 use crate::session::state::Session;
 use crate::session::{Below, SessionId, Sessions};
+use crate::span::{Caller, Request};
 
 /// The locks that outlast transactions.
 pub struct Locks {
@@ -167,28 +168,12 @@ impl Sessions {
         self.give_advisory(below, id, AdvisoryAsk::Leave(Vec::new()), false);
     }
 
-    /// Asks the leader who has which locks.
+    /// Asks the leaders who has which locks.
     pub(super) fn ask_who_has_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
-        let group = self.group_of_locks();
-        let catalog_version = self.snapshot().version();
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        let running = session.running.as_mut().expect("its statement runs");
-        running.is_given = true;
-        running.errands.as_mut().expect("it has errands").is_out = true;
-        let (owner, work) = (Owner::Session(id, running.number), Work::Locks);
-        let (part, pid, held, lock_timeout_ms) = (None, 0, None, 0);
-        let start = Start {
-            owner,
-            group,
-            catalog_version,
-            work,
-            part,
-            pid,
-            held,
-            lock_timeout_ms,
-            staleness: None,
-        };
-        below.tell(Input::Start(start));
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        running.and_then(|it| it.errands.as_mut()).expect("it has errands").is_out = true;
+        let requests = below.leaders.led_groups().into_iter().map(|group| (group, Work::Locks));
+        self.submit_job(below, id, Request::Each(Caller::default(), requests.collect()));
     }
 
     fn give_advisory(
@@ -201,10 +186,7 @@ impl Sessions {
         let group = self.group_of_locks();
         let catalog_version = self.snapshot().version();
         let part = if is_transactions {
-            match self.whole_part(below, id, group) {
-                Ok(part) => part,
-                Err(error) => return self.fail_running(below, id, error),
-            }
+            self.whole_part(below, id, group)
         } else {
             self.part_of_locks(below, id)
         };
@@ -273,7 +255,7 @@ impl Sessions {
             if is_done {
                 transaction.locks.add(key, mode_of(is_shared));
             }
-            return transaction.keep(&[], kept).map(|_| ());
+            return transaction.keep(GroupId::ROWS, &[], kept).map(|_| ());
         }
         let locks = session.locks.as_mut().expect("it has asked about them");
         locks.grant = kept.grant;
@@ -298,7 +280,7 @@ impl Sessions {
     pub(in crate::session) fn leave_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
         let locks = self.live.get_mut(&id).and_then(|session| session.locks.take());
         if let Some(locks) = locks {
-            below.tell(Input::End(self.group_of_locks(), locks.txn));
+            below.tell(Input::End(locks.txn));
         }
     }
 
@@ -307,7 +289,7 @@ impl Sessions {
     pub(in crate::session) fn doubt_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
         let locks = self.live.get(&id).and_then(|session| session.locks.as_ref());
         if let Some(txn) = locks.map(|locks| locks.txn) {
-            below.tell(Input::End(self.group_of_locks(), txn));
+            below.tell(Input::End(txn));
         }
         self.forget_no_locks(below, id);
     }

@@ -15,15 +15,17 @@ use phantom_sql::system::NOBODYS;
 use phantom_wire::pg::Outcome;
 
 use crate::TABLE_LOCKS;
-use crate::leader::schema_key;
+use crate::catalog::group_of_set;
+use crate::leader::WRITER;
+use crate::leader::schema_key_in;
 use crate::leader::work::{Advisory, AdvisoryAsk, Kept, Work};
 use crate::replication::refuse_unnamed;
 use crate::session::plans::{Awaited, is_current};
 use crate::session::state::Again;
 use crate::session::{Below, SessionId, Sessions};
 
-/// The locks that a LOCK TABLE does not hold yet. The last one is requested next.
-pub type PendingLocks = Vec<(Arc<Table>, AdvisoryAsk)>;
+/// The locks that a LOCK TABLE does not hold yet, with their sets. The last one is requested next.
+pub type PendingLocks = Vec<(Arc<Table>, u32, AdvisoryAsk)>;
 
 /// The modes of the schema key and of the second key.
 fn key_modes(mode: TableLockMode) -> (Mode, Option<Mode>) {
@@ -54,10 +56,15 @@ impl Sessions {
         }
         let mut pending = PendingLocks::new();
         for table in lock.tables.iter().filter(|table| table.colocation != NOBODYS) {
-            let take =
-                |key, mode| (Arc::clone(table), AdvisoryAsk::Take { key, mode, waits: lock.waits });
-            pending.push(take(schema_key(table), first));
-            pending.extend(second.map(|mode| take([schema_key(table), vec![0]].concat(), mode)));
+            let take = |set, suffix: &[u8], mode| {
+                let key = [&schema_key_in(set, table.oid), suffix].concat();
+                (Arc::clone(table), set, AdvisoryAsk::Take { key, mode, waits: lock.waits })
+            };
+            pending.push(take(table.colocation, &[], first));
+            pending.extend(second.map(|mode| take(table.colocation, &[0], mode)));
+            // Writers of a distributed table lock it only in the shards that they write.
+            let shards = table.sets().filter(|_| table.is_distributed() && first.conflicts(WRITER));
+            pending.extend(shards.map(|set| take(set, &[], first)));
         }
         pending.reverse();
         let session = self.live.get_mut(&id).expect("its statement runs");
@@ -67,16 +74,11 @@ impl Sessions {
 
     fn request_table_lock(&mut self, below: &mut Below<'_>, id: SessionId) {
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
-        let Some((table, ask)) = running.and_then(|it| it.table_locks.last()).cloned() else {
+        let Some((_, set, ask)) = running.and_then(|it| it.table_locks.last()).cloned() else {
             // The previous holder may have renamed or dropped a table.
             return self.wait_for_catalog(id, Awaited::TableLocks);
         };
-        match self.catalog.group_of(table.colocation) {
-            Ok(group) => {
-                self.give(below, id, group, Work::Advisory(Advisory { beside: None, ask }))
-            }
-            Err(error) => self.fail_running(below, id, error),
-        }
+        self.give(below, id, group_of_set(set), Work::Advisory(Advisory { beside: None, ask }));
     }
 
     /// Handles the leader's answer to a lock request.
@@ -89,7 +91,7 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
         running.is_given = false;
-        let (table, _) = running.table_locks.pop().expect("the caller has seen one");
+        let (table, ..) = running.table_locks.pop().expect("the caller has seen one");
         match self.keep_writes(id, kept) {
             Outcome::Failed(error) => self.fail_running(below, id, error),
             Outcome::Done { rows: 0, .. } => {

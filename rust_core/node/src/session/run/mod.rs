@@ -2,10 +2,12 @@
 //!
 //! ```text
 //! here  what reads no stored row, on a worker     news  rows and ends, on their way to sessions
+//! placing  whether a query goes to one group or spans several
 //! ```
 
 mod here;
 mod news;
+mod placing;
 mod shard_views;
 
 use phantom_base::sync::Arc;
@@ -29,6 +31,7 @@ use crate::gateway::{Delivery, Input, Owner, Start};
 use crate::leader::is_stale_schema;
 use crate::leader::work::{Call, Query, Work};
 use crate::replication::refuse_unnamed;
+use crate::span::Request;
 pub(super) use here::LocalRun;
 
 /// How often a statement is bound again because the schema changed.
@@ -176,6 +179,15 @@ impl Sessions {
                 self.hand_over(below, id);
             }
             Some(_) => self.start_at_table(below, id, planned, true),
+            None if placing::is_distributed(planned)
+                && !matches!(planned.query.command, Command::Analyze(_)) =>
+            {
+                self.follow(
+                    below,
+                    id,
+                    Route { catalog_version: 0, group: Some(self.catalog.group()) },
+                );
+            }
             // It touches no other table, however many rows it has.
             None if matches!(planned.query.command, Command::Insert(_))
                 && planned.tables.len() == 1 =>
@@ -290,16 +302,29 @@ impl Sessions {
         group: GroupId,
         work: Work,
     ) {
-        let catalog_version = self.snapshot().version();
-        let part = match self.part(below, id, group) {
-            Ok(part) => part,
-            Err(error) => return self.fail_running(below, id, error),
+        let catalog = self.snapshot();
+        if self.lacks_snapshot(below, id, &work) {
+            let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+            let running = running.expect("its statement runs");
+            (running.group, running.behind_snapshot) = (group, Some(Box::new((work, catalog))));
+            return self.submit_job(below, id, Request::Snapshot);
+        }
+        let (group, work) = match work {
+            Work::Query(query) => match self.place(below, id, group, &query) {
+                Some(group) => (group, Work::Query(query)),
+                None => return self.span(below, id, *query),
+            },
+            work => (group, work),
         };
+        let catalog_version = catalog.version();
+        let part =
+            self.needs_transaction(id, Some(group)).then(|| self.whole_part(below, id, group));
         let session = self.live.get_mut(&id).expect("its statement runs");
         let (pid, held) = (session.pg.identity().pid, session.held());
+        let held = held.filter(|_| group == GroupId::ROWS);
         let staleness = if part.is_none() { session.staleness(&work) } else { None };
         let running = session.running.as_mut().expect("its statement runs");
-        running.is_given = true;
+        (running.is_given, running.group) = (true, group);
         session.timing.wait(below.now, Some(Wait::Leader));
         let owner = Owner::Session(id, running.number);
         let lock_timeout_ms = session.pg.settings().lock_timeout_ms();

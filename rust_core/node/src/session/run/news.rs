@@ -5,6 +5,7 @@ use phantom_wire::pg::Outcome;
 
 use crate::gateway::{Delivery, Input, News, Owner};
 use crate::session::state::Running;
+use crate::session::transaction::Snapshot;
 use crate::session::{Below, SessionId, Sessions};
 
 impl Sessions {
@@ -49,12 +50,20 @@ impl Sessions {
             News::Kept(kept) => {
                 running.is_given = false;
                 let end = self.keep_writes(id, *kept);
-                if self.has_taken_schemas(id, &end) {
-                    return;
-                }
-                let Some(end) = self.enforce(below, id, end) else { return };
-                let session = self.live.get_mut(&id).expect("looked up above");
-                session.running.as_mut().expect("looked up above").end = Some(end);
+                return self.part_ended(below, id, end);
+            }
+            News::Spanned(spanned) => {
+                running.is_given = false;
+                let end = self.keep_spanned(id, *spanned);
+                return self.part_ended(below, id, end);
+            }
+            News::Snapshot(reading) => {
+                running.is_given = false;
+                let (work, catalog) =
+                    *running.behind_snapshot.take().expect("it has asked for one");
+                let group = running.group;
+                self.transaction(below, id).set_snapshot(Snapshot { reading, catalog });
+                return self.give(below, id, group, work);
             }
             News::Failed(error) => {
                 if self.bind_again_for(below, id, &error) {
@@ -71,13 +80,22 @@ impl Sessions {
             News::SystemRows(rows) if is_errand => {
                 return self.locks_shown(below, id, rows.into_iter().flatten().collect());
             }
-            News::SystemRows(_) => {
+            News::SystemRows(_) | News::Shard(_) => {
                 running.is_given = false;
                 let error = Error::internal("a leader answered a query with system rows");
                 running.end = Some(Outcome::Failed(error));
             }
         }
         self.hand_over(below, id);
+    }
+
+    /// A part of a statement has ended. A schema change may have more.
+    fn part_ended(&mut self, below: &mut Below<'_>, id: SessionId, end: Outcome) {
+        if !self.has_taken_schemas(id, &end)
+            && let Some(end) = self.enforce(below, id, end)
+        {
+            self.end_running(below, id, end);
+        }
     }
 
     /// Gives a session rows or the end of its statement, if it waits for them.

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::clock::NodeClock;
 
-const PLAIN: [Keyspace; 3] = [Keyspace::INTENTS, Keyspace::TRANSACTIONS, Keyspace::APPLIED];
+const PLAIN: [Keyspace; 3] = [Keyspace::PREPARED, Keyspace::TRANSACTIONS, Keyspace::APPLIED];
 /// Bytes beyond this are told by their hash.
 const SHOWN_BYTES: usize = 48;
 const NODE_SLOTS: std::ops::RangeInclusive<u64> = 1..=3;

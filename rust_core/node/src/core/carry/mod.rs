@@ -3,6 +3,8 @@
 //! Leaders go first: what a step wants of replication is done before the next step of any leader, so
 //! that what it has looked at is still so.
 
+mod shards;
+
 use phantom_base::{GroupId, Nanos, NodeId};
 use phantom_raft::{BarrierOutcome, Done, Event};
 
@@ -10,8 +12,9 @@ use super::below::refusal;
 use super::{NodeCore, Purpose};
 use crate::control;
 use crate::frame::Section;
+use crate::gateway::wire::envelope;
 use crate::gateway::{self, News, Owner, wire};
-use crate::leader::work::{FlowId, Origin, Reply, ToLeader};
+use crate::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
 use crate::leader::{self, Input, RequestId, Turn};
 use crate::link::STREAM_BULK;
 use crate::replication::{Received, Refused};
@@ -25,7 +28,16 @@ impl NodeCore {
                 self.carry_of_leader(now, effect);
             } else if let Some(effect) = self.gateway.next_effect() {
                 self.carry_of_gateway(now, effect);
-            } else {
+            } else if let Some((owner, news)) =
+                self.spans.next_news().or_else(|| self.commits.next_answer())
+            {
+                self.deliver(now, owner, news);
+            } else if !self.spans.step(
+                &mut self.span_resources,
+                &mut self.gateway,
+                &mut self.replication,
+                now,
+            ) {
                 return moved;
             }
             moved = true;
@@ -72,7 +84,7 @@ impl NodeCore {
                 if gateway == self.replication.node() {
                     self.reply(now, gateway, flow, reply);
                 } else {
-                    self.parts.push_reply(gateway, flow, &reply);
+                    self.parts.push_reply(gateway, flow, self.envelope_stamp(), &reply);
                 }
             }
         }
@@ -86,13 +98,21 @@ impl NodeCore {
                 self.leaders.step(&mut self.replication, group, input);
             }
             gateway::Effect::Send(peer, section, message) => {
-                self.parts.push(peer, section, &message);
+                self.parts.push(peer, section, self.envelope_stamp(), &message);
             }
-            gateway::Effect::Tell(Owner::Session(id, statement), news) => {
+            gateway::Effect::Tell(owner, news) => self.deliver(now, owner, news),
+        }
+    }
+
+    fn deliver(&mut self, now: Nanos, owner: Owner, news: News) {
+        match owner {
+            Owner::Session(id, statement) => {
                 let (sessions, mut below) = self.split(now);
                 sessions.news(&mut below, id, statement, news);
             }
-            gateway::Effect::Tell(Owner::Control(token), news) => self.control_news(token, news),
+            Owner::Control(token) => self.control_news(token, news),
+            Owner::Span(job, group) => self.spans.answered(job, group, news),
+            Owner::Commit(number, group) => self.commits.reply(number, group, news, now),
         }
     }
 
@@ -177,14 +197,20 @@ impl NodeCore {
                 return;
             }
         };
-        if section == Section::Requests {
-            if let Ok(message) = wire::decode_to_leader(&whole) {
+        let (stamp, whole) = envelope::open(&whole);
+        if stamp.is_some_and(|stamp| !self.replication.observe(stamp)) {
+            phantom_base::mark!("an_envelope_was_too_far_ahead");
+            self.disconnected(from);
+        } else if let Some(round) = envelope::decode_round(whole) {
+            self.on_clock_round(from, section, round);
+        } else if section == Section::Requests {
+            if let Ok(message) = wire::decode_to_leader(whole) {
                 self.heed_peer(from, message);
             } else {
                 phantom_base::mark!("a_request_did_not_decode");
                 self.disconnected(from);
             }
-        } else if let Ok((flow, reply)) = wire::decode_reply(&whole) {
+        } else if let Ok((flow, reply)) = wire::decode_reply(whole) {
             self.reply(self.clock.monotonic_ns(), from, flow, reply);
         } else {
             phantom_base::mark!("a_reply_did_not_decode");
@@ -195,9 +221,10 @@ impl NodeCore {
     fn heed_peer(&mut self, gateway: NodeId, message: ToLeader) {
         let group = match &message {
             ToLeader::Run(fragment) => Some(fragment.group),
-            ToLeader::End(group, _) | ToLeader::Leave(group, ..) | ToLeader::Undo(group, ..) => {
-                Some(*group)
-            }
+            ToLeader::End(group, _)
+            | ToLeader::Leave(group, ..)
+            | ToLeader::Undo(group, ..)
+            | ToLeader::Forget(group, _) => Some(*group),
             ToLeader::Credit(flow, _) | ToLeader::Cancel(flow) => {
                 // None has what has ended meanwhile.
                 self.leaders.group_of(Origin { gateway, flow: *flow })
@@ -222,7 +249,10 @@ impl NodeCore {
                 Ok(())
             }),
             News::Failed(error) => control::encode_failed(&error),
-            News::Rows(..) | News::Sequences(_) | News::Kept(_) => return,
+            News::Shard(ShardReply::Waits(waits)) => {
+                control::encode_ok(|out| wire::write_waits(&waits, out))
+            }
+            _ => return,
         };
         self.pending.rows.push((token, outcome));
     }

@@ -1,0 +1,78 @@
+//! Connects spanning jobs and commits across groups to peers, sessions and the control plane.
+
+use phantom_base::{Error, GroupId, Nanos, NodeId, Timestamp, sqlstate};
+
+use crate::cbor::WRITES;
+use crate::core::NodeCore;
+use crate::frame::Section;
+use crate::gateway::wire::envelope;
+use crate::gateway::{self, Leaders as _, Owner};
+use crate::leader::work::{ShardWork, Work};
+use crate::replication::entry::TxnId;
+use crate::span::{Caller, Request};
+
+impl NodeCore {
+    /// The stamp for the envelope of a request or reply; `None` in a cluster without shards.
+    pub(super) fn envelope_stamp(&self) -> Option<Timestamp> {
+        let replication = &self.replication;
+        // A clock that has not settled may be too far ahead for a peer to accept.
+        let stamp = if replication.is_settled() { replication.hlc() } else { Timestamp::MIN };
+        replication.has_shards().then_some(stamp)
+    }
+
+    /// Lets jobs and commits go on that have waited for workers, replicas or time.
+    pub(in crate::core) fn poll_shard_work(&mut self, now: Nanos) {
+        self.spans.poll(&mut self.replication, now);
+        let context = gateway::Context { leaders: &self.replication, now };
+        self.commits.poll(&mut self.gateway, context);
+    }
+
+    /// Sends a clock round that is due, and passes events on to the control plane.
+    pub(in crate::core) fn report_shard_work(&mut self, now: Nanos) {
+        if let Some(round) = self.spans.round_to_send(now) {
+            let members = self.replication.formation().members.iter().map(|member| member.node);
+            for peer in members.filter(|it| self.replication.is_connected(*it)) {
+                self.parts.push(peer, Section::Requests, None, &envelope::encode_round(round));
+            }
+        }
+        self.pending.events.extend(self.commits.take_events());
+        if self.leaders.take_long_wait() {
+            self.pending.events.push(minicbor::to_vec(["long_lock_wait"]).expect(WRITES));
+        }
+    }
+
+    /// Takes a peer's clock round, or its answer to one of this node.
+    pub(super) fn on_clock_round(&mut self, peer: NodeId, section: Section, round: u64) {
+        if section == Section::Replies {
+            self.spans.clock_answered(peer, round);
+        } else if self.replication.is_settled() {
+            let stamp = Some(self.replication.clock_now());
+            self.parts.push(peer, Section::Replies, stamp, &envelope::encode_round(round));
+        }
+    }
+
+    /// Carries out the coordinator's commands for a commit.
+    ///
+    /// # Errors
+    /// `22023` for commands that do not decode.
+    pub fn command_commit(&mut self, number: u64, commands: &[u8]) -> Result<(), Error> {
+        let now = self.clock.monotonic_ns();
+        let context = gateway::Context { leaders: &self.replication, now };
+        self.commits.command(number, commands, &mut self.gateway, context).map_err(|error| {
+            Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("commands of a commit: {error}"))
+        })
+    }
+
+    /// Collects the lock waits of all groups that have a leader; the end is in `Effects::rows`.
+    pub fn lock_waits(&mut self, token: u64) {
+        let groups = self.replication.led_groups().into_iter();
+        let requests = groups.map(|group| (group, Work::Shard(ShardWork::Waits))).collect();
+        let job = Request::Each(Caller::default(), requests);
+        self.spans.submit(Owner::Control(token), job, &self.gateway);
+    }
+
+    /// Fails a request with `40P01` if it still waits; the end is in `Effects::rows`.
+    pub fn break_deadlock(&mut self, token: u64, group: GroupId, txn: TxnId, request: u64) {
+        self.give(token, group, Work::Shard(ShardWork::BreakDeadlock(txn, request)));
+    }
+}

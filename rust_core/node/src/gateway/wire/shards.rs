@@ -1,0 +1,238 @@
+//! Requests and replies of statements that span groups, as CBOR.
+//!
+//! ```text
+//! request  [0, at, [range..], [range..]]                                            fence
+//!          [1, waits, [table..], [write..], [lock..], NOWAIT table, then, needs locks]  apply
+//!          [2, [[sequence, count]..], [values..]]                                   draw
+//!          [3, [table..], [participant..], receipt]                                 prepare
+//!          [4, txn, 0 status | 1 commit | 2 abort, timestamp]                       resolve
+//!          [5]                                                                      waits
+//!          [6, txn, request]                                                        break a deadlock
+//! reply    [0, index, [[key, mode]..]]                                              fenced
+//!          [1, [values..]]                                                          values
+//!          [2, 0 prepared | 1 committed | 2 never, timestamp]                       part
+//!          [3, [[group, request, txn, pid, wants a table, [pid..]]..]]              waits
+//! range    [start, end]                          write   [key, row | null, version seen, mode]
+//! table    [oid, version]                        lock    [key, version | null, mode, when taken]
+//! values   [sequence, next, increment, left, is called, error | null]
+//! ```
+
+use minicbor::Decoder;
+use minicbor::decode::Error as Wrong;
+use phantom_base::sync::Arc;
+use phantom_base::{GroupId, LogIndex, Timestamp};
+use phantom_mvcc::Own;
+use phantom_sql::bound::WhenTaken;
+use phantom_types::SequenceValues;
+
+use super::part::{read_grant, write_grant};
+use super::values::{read_error, write_error};
+use super::work::{read_tables, write_tables};
+use crate::cbor::{
+    Out, Read, Written, counted, expect_fields, list, maybe, read_mode, read_txn, write_list,
+    write_maybe,
+};
+use crate::leader::work::{
+    Apply, Fence, KeyRange, LockWait, PartState, Prepare, Resolution, RowLock, ShardReply,
+    ShardWork, Then,
+};
+
+const WHEN_TAKEN: [WhenTaken; 3] = [WhenTaken::Wait, WhenTaken::Skip, WhenTaken::Fail];
+
+pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
+    match work {
+        ShardWork::Fence(fence) => {
+            out.array(4)?.u8(0)?.u64(fence.at.0)?;
+            write_list(&fence.reads, out, write_range)?;
+            write_list(&fence.skips, out, write_range)
+        }
+        ShardWork::Apply(apply, waits) => write_apply(apply, out.array(8)?.u8(1)?.bool(*waits)?),
+        ShardWork::Draw(calls, unused) => {
+            write_list(calls, out.array(3)?.u8(2)?, |call, out| out.encode(call).map(drop))?;
+            write_list(unused, out, write_values)
+        }
+        ShardWork::Prepare(prepare) => {
+            write_tables(&prepare.tables, out.array(4)?.u8(3)?)?;
+            write_list(&prepare.participants, out, |group, out| out.u64(group.0).map(drop))?;
+            write_grant(prepare.receipt, out)
+        }
+        ShardWork::Resolve(txn, resolution) => {
+            let (kind, at) = match resolution {
+                Resolution::Status => (0, 0),
+                Resolution::Commit(at) => (1, at.0),
+                Resolution::Abort => (2, 0),
+            };
+            out.array(4)?.u8(4)?.bytes(txn)?.u8(kind)?.u64(at).map(drop)
+        }
+        ShardWork::Waits => out.array(1)?.u8(5).map(drop),
+        ShardWork::BreakDeadlock(txn, request) => {
+            out.array(3)?.u8(6)?.bytes(txn)?.u64(*request).map(drop)
+        }
+    }
+}
+
+pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
+    let fields = counted(input)?;
+    Ok(match (input.u8()?, fields) {
+        (0, 4) => ShardWork::Fence(Box::new(Fence {
+            at: Timestamp(input.u64()?),
+            reads: list(input, read_range)?,
+            skips: list(input, read_range)?,
+        })),
+        (1, 8) => {
+            let waits = input.bool()?;
+            ShardWork::Apply(Arc::new(read_apply(input)?), waits)
+        }
+        (2, 3) => ShardWork::Draw(input.decode()?, list(input, read_values)?),
+        (3, 4) => ShardWork::Prepare(Box::new(Prepare {
+            tables: read_tables(input)?,
+            participants: list(input, |input| input.u64().map(GroupId))?,
+            receipt: read_grant(input)?,
+        })),
+        (4, 4) => {
+            let txn = read_txn(input)?;
+            let resolution = match (input.u8()?, Timestamp(input.u64()?)) {
+                (0, _) => Resolution::Status,
+                (1, at) => Resolution::Commit(at),
+                (2, _) => Resolution::Abort,
+                (kind, _) => return Err(Wrong::message(format!("resolution {kind}"))),
+            };
+            ShardWork::Resolve(txn, resolution)
+        }
+        (5, 1) => ShardWork::Waits,
+        (6, 3) => ShardWork::BreakDeadlock(read_txn(input)?, input.u64()?),
+        (tag, _) => return Err(Wrong::message(format!("shard request {tag} of {fields} fields"))),
+    })
+}
+
+pub fn write_reply(reply: &ShardReply, out: &mut Out<'_>) -> Written {
+    match reply {
+        ShardReply::Fenced(index, taken) => {
+            write_list(taken, out.array(3)?.u8(0)?.u64(index.0)?, |(key, mode), out| {
+                out.array(2)?.bytes(key)?.u8(*mode as u8).map(drop)
+            })
+        }
+        ShardReply::Values(values) => write_list(values, out.array(2)?.u8(1)?, write_values),
+        ShardReply::Part(state) => {
+            let (kind, at) = match state {
+                PartState::Prepared(at) => (0, at),
+                PartState::Committed(at) => (1, at),
+                PartState::Never(at) => (2, at),
+            };
+            out.array(3)?.u8(2)?.u8(kind)?.u64(at.0).map(drop)
+        }
+        ShardReply::Waits(waits) => write_waits(waits, out.array(2)?.u8(3)?),
+    }
+}
+
+/// Writes lock waits; the control plane reads the same form.
+pub fn write_waits(waits: &[LockWait], out: &mut Out<'_>) -> Written {
+    write_list(waits, out, |wait, out| {
+        out.array(6)?.u64(wait.group.0)?.u64(wait.request)?.bytes(&wait.txn)?.u32(wait.pid)?;
+        out.bool(wait.wants_table)?.encode(&wait.blockers).map(drop)
+    })
+}
+
+pub fn read_reply(input: &mut Decoder<'_>) -> Read<ShardReply> {
+    let fields = counted(input)?;
+    Ok(match (input.u8()?, fields) {
+        (0, 3) => ShardReply::Fenced(
+            LogIndex(input.u64()?),
+            list(input, |input| {
+                expect_fields(input, 2)?;
+                Ok((input.bytes()?.to_vec(), read_mode(input)?))
+            })?,
+        ),
+        (1, 2) => ShardReply::Values(list(input, read_values)?),
+        (2, 3) => ShardReply::Part(match (input.u8()?, Timestamp(input.u64()?)) {
+            (0, at) => PartState::Prepared(at),
+            (1, at) => PartState::Committed(at),
+            (2, at) => PartState::Never(at),
+            (kind, _) => return Err(Wrong::message(format!("state {kind} of a part"))),
+        }),
+        (3, 2) => ShardReply::Waits(list(input, |input| {
+            expect_fields(input, 6)?;
+            Ok(LockWait {
+                group: GroupId(input.u64()?),
+                request: input.u64()?,
+                txn: read_txn(input)?,
+                pid: input.u32()?,
+                wants_table: input.bool()?,
+                blockers: input.decode()?,
+            })
+        })?),
+        (tag, _) => return Err(Wrong::message(format!("shard reply {tag} of {fields} fields"))),
+    })
+}
+
+fn write_range((start, end): &KeyRange, out: &mut Out<'_>) -> Written {
+    out.array(2)?.bytes(start)?.bytes(end).map(drop)
+}
+
+fn read_range(input: &mut Decoder<'_>) -> Read<KeyRange> {
+    expect_fields(input, 2)?;
+    Ok((input.bytes()?.to_vec(), input.bytes()?.to_vec()))
+}
+
+fn write_apply(apply: &Apply, out: &mut Out<'_>) -> Written {
+    write_tables(&apply.tables, out)?;
+    write_list(&apply.writes, out, |(key, own, mode), out| {
+        write_maybe(own.row.as_deref(), out.array(4)?.bytes(key)?)?;
+        out.u64(own.seen.0)?.u8(*mode as u8).map(drop)
+    })?;
+    write_list(&apply.locks, out, |lock, out| {
+        out.array(4)?.bytes(&lock.key)?.encode(lock.version.map(|version| version.0))?;
+        let taken = WHEN_TAKEN.iter().position(|taken| *taken == lock.taken);
+        out.u8(lock.mode as u8)?.u64(taken.expect("all are listed") as u64).map(drop)
+    })?;
+    out.str(&apply.nowait_table)?.u8(apply.then as u8)?.bool(apply.needs_locks).map(drop)
+}
+
+fn read_apply(input: &mut Decoder<'_>) -> Read<Apply> {
+    let tables = read_tables(input)?;
+    let writes = list(input, |input| {
+        expect_fields(input, 4)?;
+        let key = input.bytes()?.to_vec();
+        let row = maybe(input, |input| input.bytes().map(Arc::from))?;
+        Ok((key, Own { row, seen: Timestamp(input.u64()?) }, read_mode(input)?))
+    })?;
+    let locks = list(input, |input| {
+        expect_fields(input, 4)?;
+        Ok(RowLock {
+            key: input.bytes()?.to_vec(),
+            version: maybe(input, |input| input.u64().map(Timestamp))?,
+            mode: read_mode(input)?,
+            taken: one_of(&WHEN_TAKEN, input)?,
+        })
+    })?;
+    let nowait_table = input.str()?.to_owned();
+    let then = one_of(&Then::ALL, input)?;
+    Ok(Apply { tables, writes, locks, nowait_table, then, needs_locks: input.bool()? })
+}
+
+fn one_of<T: Copy>(all: &[T], input: &mut Decoder<'_>) -> Read<T> {
+    let number = input.u8()?;
+    let found = all.get(usize::from(number)).copied();
+    found.ok_or_else(|| Wrong::message(format!("choice {number} of {}", all.len())))
+}
+
+fn write_values(values: &SequenceValues, out: &mut Out<'_>) -> Written {
+    out.array(6)?.u32(values.sequence)?.i64(values.next)?.i64(values.increment)?;
+    out.u64(values.left)?.bool(values.is_called)?;
+    match &values.end {
+        Some(error) => write_error(error, out),
+        None => out.null().map(drop),
+    }
+}
+
+fn read_values(input: &mut Decoder<'_>) -> Read<SequenceValues> {
+    expect_fields(input, 6)?;
+    Ok(SequenceValues {
+        sequence: input.u32()?,
+        next: input.i64()?,
+        increment: input.i64()?,
+        left: input.u64()?,
+        is_called: input.bool()?,
+        end: maybe(input, read_error)?,
+    })
+}

@@ -1,0 +1,92 @@
+//! Locks and compares the rows that a spanning statement has computed at its gateway.
+
+use phantom_base::Timestamp;
+use phantom_base::sync::Arc;
+use phantom_mvcc::COVERED;
+use phantom_sql::bound::WhenTaken;
+use phantom_sql::execute::StoredRow;
+
+use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::transactions::locks::not_available;
+use crate::leader::work::{Apply, ShardWork, Then, Verdict};
+use crate::leader::{Context, GroupLeader, RequestId};
+
+impl GroupLeader {
+    /// The request's `Apply` and whether it waits for locks, if it is one.
+    pub(in crate::leader) fn apply_of(&self, request: RequestId) -> Option<(Arc<Apply>, bool)> {
+        match &self.active.get(&request)?.job {
+            Job::Shard(ShardWork::Apply(apply, waits)) => Some((Arc::clone(apply), *waits)),
+            _ => None,
+        }
+    }
+
+    /// Asks for the locks of an `Apply`, unless it meets one that it must not wait for.
+    pub(in crate::leader) fn lock_apply(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let (apply, waits) = self.apply_of(request).expect("the caller matched the job");
+        let owner = self.get(request).scope.owner;
+        let is_taken = |key: &[u8], mode| self.admissions.is_taken(owner, key, mode);
+        let mut impatient = apply.locks.iter().filter(|lock| lock.taken != WhenTaken::Wait);
+        let refused = impatient.find(|lock| is_taken(&lock.key, lock.mode)).map(|lock| lock.taken);
+        let is_busy = || {
+            apply.compared().any(|(key, mode)| is_taken(key, mode))
+                || self.schema_locks(request).iter().any(|(key, mode)| is_taken(key, *mode))
+        };
+        match refused {
+            Some(WhenTaken::Skip) => self.give_verdict(context, request, Verdict::Skipped),
+            Some(_) => self.fail(context, request, not_available(&apply.nowait_table)),
+            None if !waits && is_busy() => self.give_verdict(context, request, Verdict::Busy),
+            None => self.lock(context, request),
+        }
+    }
+
+    /// Ends an `Apply` that has not written anything.
+    pub(in crate::leader) fn give_verdict(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        verdict: Verdict,
+    ) {
+        let answer = Answer { count: verdict as u64, ..Answer::default() };
+        self.answer(context, request, Ok(answer), Timestamp::MIN);
+    }
+
+    /// Compares the rows under the locks with those that the statement saw, and takes its writes.
+    pub(in crate::leader) fn apply_checked(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        found: &[Option<StoredRow>],
+    ) {
+        let (apply, _) = self.apply_of(request).expect("the caller matched the job");
+        if let Err(error) = self.check_schema(context.shared, request, &apply.tables) {
+            return self.prove(context, request, true, Err(error));
+        }
+        let written = apply.writes.iter().map(|(_, own, _)| own.seen);
+        let written = written.filter(|seen| *seen != COVERED).map(Some);
+        let mut seen = written.chain(apply.locks.iter().map(|lock| lock.version)).zip(found);
+        let is_same = seen.all(|(seen, found)| match (seen, found) {
+            (Some(seen), found) => seen == found.as_ref().map_or(Timestamp::MIN, |row| row.version),
+            (None, found) => found.is_some(),
+        });
+        if !is_same {
+            self.leave_absent(request, found);
+            return self.give_verdict(context, request, Verdict::Changed);
+        }
+        let count = Verdict::Applied as u64;
+        let mut answer = Answer { count, locks_rows: apply.needs_locks, ..Answer::default() };
+        let writes = apply.writes.iter();
+        match apply.then {
+            Then::WriteIntents if !apply.writes.is_empty() => {
+                let writes =
+                    writes.map(|(key, own, _)| (key.clone(), own.row.as_deref(), own.seen));
+                return self.write_intents(context, request, &apply.tables, writes, Some(answer));
+            }
+            Then::Keep => {
+                answer.kept = writes.map(|(key, own, _)| (key.clone(), own.clone())).collect();
+            }
+            Then::WriteIntents | Then::Hold | Then::HoldTables => {}
+        }
+        // A deposed leader may have compared with old rows.
+        self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
+    }
+}

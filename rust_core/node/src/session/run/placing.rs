@@ -1,0 +1,170 @@
+//! Where a query runs: at the leader of one group, or on this node over several groups.
+//!
+//! A statement by key whose keys all lie in one shard goes to that shard's leader, without the
+//! control plane. Shard leaders know nothing of sequences, advisory locks or uncommitted
+//! descriptors, so a statement that needs any of those spans, like all other statements.
+
+use phantom_base::GroupId;
+use phantom_base::sync::Arc;
+use phantom_sql::bound::Command;
+use phantom_sql::catalog::Table;
+use phantom_sql::statement::Planned;
+use phantom_sql::system::NOBODYS;
+use phantom_types::{Datum, EvalContext, Meter};
+
+use crate::catalog::group_of_set;
+use crate::gateway::{Owner, Transaction};
+use crate::leader::work::{Call, Query, Work};
+use crate::session::slow::Wait;
+use crate::session::transaction::Snapshot;
+use crate::session::{Below, SessionId, Sessions};
+use crate::span::{self, Caller, Request};
+
+/// An older snapshot, in milliseconds, is read on this node: other nodes keep no versions for it.
+const SNAPSHOT_YOUNG_MS: u64 = 20_000;
+/// A statement with more bytes of values is not run by key.
+const POINT_BYTES_MAX: usize = 1 << 20;
+
+impl Sessions {
+    /// The group whose leader runs a query that would go to `group` without shards; `None` if it spans.
+    pub(super) fn place(
+        &self,
+        below: &Below<'_>,
+        id: SessionId,
+        group: GroupId,
+        query: &Query,
+    ) -> Option<GroupId> {
+        let Call::Local { planned, parameters } = &query.call else { return Some(group) };
+        let session = self.live.get(&id).expect("its statement runs");
+        let transaction = session.transaction.as_deref();
+        let snapshot = transaction.and_then(|transaction| transaction.snapshot.as_ref());
+        let is_old = snapshot.is_some_and(|snapshot| {
+            below.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
+        });
+        if !is_distributed(planned) {
+            return (!is_old).then_some(group);
+        }
+        let is_simple = transaction.is_none_or(|it| {
+            let is_small = it.state().size_bytes() <= below.spans.intents_from_bytes() / 2;
+            !it.changes_catalog
+                && is_small
+                && changed_tables(planned, it.state(), snapshot).is_empty()
+        });
+        let is_by_key = query.is_point && query.call.size_bytes() <= POINT_BYTES_MAX;
+        let may_go = is_by_key && is_simple && !is_old && session.held().is_none();
+        may_go.then(|| only_set(planned, parameters, &query.eval)).flatten().map(group_of_set)
+    }
+
+    /// Runs a session's query on this node, over all groups of its tables.
+    pub(super) fn span(&mut self, below: &mut Below<'_>, id: SessionId, query: Query) {
+        let Call::Local { planned, parameters } = query.call else {
+            unreachable!("a session runs what was bound here")
+        };
+        let session = self.live.get(&id).expect("its statement runs");
+        let defers = session.running.as_ref().expect("its statement runs").is_part;
+        if planned.takes_locks() {
+            self.begin_implicit_transaction(below, id);
+        }
+        let caller = self.caller(below, id);
+        let own = self.live.get(&id).and_then(|session| session.transaction.as_deref());
+        let snapshot = own.and_then(|transaction| transaction.snapshot.as_ref());
+        let changed = caller.transaction.as_ref().map(|it| changed_tables(&planned, it, snapshot));
+        // Storage that the applied catalog does not name is the transaction's own, and complete.
+        let applied = self.snapshot();
+        let committed = changed.into_iter().flatten().filter_map(|bound| {
+            applied.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id).cloned()
+        });
+        let changed_tables = committed.collect();
+        let query =
+            span::Query { caller, planned, parameters, eval: query.eval, defers, changed_tables };
+        self.submit_job(below, id, Request::Query(Box::new(query)));
+    }
+
+    /// The session as a spanning job must know it.
+    pub(in crate::session) fn caller(&mut self, below: &mut Below<'_>, id: SessionId) -> Caller {
+        let transaction = self.needs_transaction(id, None).then(|| {
+            let (level, read_ts) = self.isolation(below, id);
+            Transaction { level, read_ts, ..self.transaction(below, id).state().clone() }
+        });
+        let session = self.live.get(&id).expect("its statement runs");
+        let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
+        Caller {
+            transaction,
+            pid: session.pg.identity().pid,
+            held: session.held(),
+            lock_timeout_ms,
+        }
+    }
+
+    /// Gives a spanning job out for a session's statement.
+    pub(in crate::session) fn submit_job(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        job: Request,
+    ) {
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        let running = session.running.as_mut().expect("its statement runs");
+        running.is_given = true;
+        session.timing.wait(below.now, Some(Wait::Leader));
+        below.spans.submit(Owner::Session(id, running.number), job, below.gateway);
+    }
+
+    /// Whether work must wait for a snapshot of all groups, which a leader's clock alone cannot give.
+    pub(super) fn lacks_snapshot(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        work: &Work,
+    ) -> bool {
+        let has_shards = match work {
+            Work::Query(query) => match &query.call {
+                Call::Local { planned, .. } => {
+                    below.leaders.has_shards() || is_distributed(planned)
+                }
+                Call::Remote { .. } => false,
+            },
+            Work::WriteRows(_) => below.leaders.has_shards(),
+            _ => false,
+        };
+        has_shards && self.wants_snapshot(below, id)
+    }
+}
+
+/// Whether a query has a distributed table.
+pub(super) fn is_distributed(planned: &Planned) -> bool {
+    planned.tables.iter().any(|table| table.is_distributed())
+}
+
+/// The tables of a query whose descriptors may be newer than its transaction's snapshot.
+fn changed_tables<'p>(
+    planned: &'p Planned,
+    transaction: &Transaction,
+    snapshot: Option<&Snapshot>,
+) -> Vec<&'p Arc<Table>> {
+    let is_unchanged = |table: &Table| {
+        let then = snapshot.and_then(|snapshot| snapshot.catalog.table_by_oid(table.oid));
+        table.colocation == NOBODYS || then.is_some_and(|then| then.version == table.version)
+    };
+    let tables = planned.tables.iter().filter(|_| transaction.read_ts.is_some());
+    tables.filter(|table| !is_unchanged(table)).collect()
+}
+
+/// The one set that holds all keys of a statement by key, if there is one. The leader evaluates the
+/// keys again, so they must not depend on anything that is drawn.
+fn only_set(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Option<u32> {
+    let point = planned.point.as_ref()?;
+    if !planned.sequences.is_empty() || planned.query.draws() {
+        return None;
+    }
+    let rows =
+        if let Command::Insert(insert) = &planned.query.command { insert.rows.len() } else { 0 };
+    let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
+    // The shard of a row without a key does not depend on its row id.
+    let touched = point.run(parameters, &eval).touches(&vec![[0; 12]; rows], false).ok()?;
+    let mut sets = point.places(&touched).map(|(table, key, _)| table.set_of(key));
+    let set = sets.next().or_else(|| Some(planned.tables.first()?.sets().start))?;
+    let is_here = |table: &Arc<Table>| table.is_distributed() && table.sets().contains(&set);
+    let is_only = sets.all(|other| other == set) && planned.tables.iter().all(is_here);
+    (is_only && !eval.meter.ran_out()).then_some(set)
+}

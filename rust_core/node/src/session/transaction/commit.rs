@@ -1,0 +1,81 @@
+//! COMMIT: finds the groups that must take part, and commits with one entry or across groups.
+
+use phantom_base::sync::Arc;
+use phantom_base::{GroupId, Set};
+use phantom_wire::pg::Outcome;
+
+use super::Transaction;
+use crate::commit::Commit;
+use crate::gateway::{self, Gateway, Input, Owner, Part, Start};
+use crate::leader::lost_registration;
+use crate::leader::work::{Finish, Level, Prepare, ShardWork, Work};
+use crate::replication::entry::BoundTable;
+use crate::session::state::Running;
+use crate::session::{Below, SessionId, Sessions};
+
+impl Transaction {
+    /// The groups where it has written or locked. If there are any, also those that must check its
+    /// serializable reads or its session's advisory locks.
+    fn participants(&self, gateway: &Gateway, has_session_locks: bool) -> Vec<GroupId> {
+        let groups = self.state.groups.iter();
+        let locked = groups.filter(|(_, written)| written.has_rows() || written.grant.is_some());
+        let mut all: Set<GroupId> = locked.map(|(group, _)| *group).collect();
+        if !all.is_empty() && self.state.level == Level::Serializable {
+            all.extend(gateway.registered_groups(self.id()));
+        }
+        if !all.is_empty() && has_session_locks {
+            all.insert(GroupId::ROWS);
+        }
+        all.into_iter().collect()
+    }
+
+    fn tables_in(&self, group: GroupId) -> Vec<BoundTable> {
+        self.tables.iter().filter(|(of, _)| *of == group).map(|(_, table)| *table).collect()
+    }
+}
+
+impl Sessions {
+    /// Commits a session's transaction. One that has written and locked nothing just ends.
+    pub(in crate::session) fn commit(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let done = Outcome::Done { rows: 0, notices: Vec::new() };
+        let Some(mut transaction) = self.take_transaction(id) else { return self.resume(id, done) };
+        transaction.leave_unused_keys();
+        let session = self.live.get(&id).expect("it commits");
+        let (txn, pid, held) = (transaction.id(), session.pg.identity().pid, session.held());
+        let participants = transaction.participants(below.gateway, held.is_some());
+        below.tell(Input::EndExcept(txn, participants.clone()));
+        if participants.is_empty() {
+            return self.resume(id, done);
+        }
+        let change = transaction.changes_catalog.then(Box::default);
+        let running = Running { is_given: true, change, ..Running::new(None, Arc::from([]), true) };
+        let owner = Owner::Session(id, self.run_next(below, id, running));
+        let memory = std::mem::take(&mut transaction.memory);
+        let start = |group, work| {
+            let part = Some(Part { finish: Finish::Commit, ..transaction.state.part(group) });
+            let held = held.filter(|_| group == GroupId::ROWS);
+            Start { part, pid, held, ..Start::new(owner, group, work) }
+        };
+        if let [group] = participants[..] {
+            let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+            running.expect("it has just begun").in_hand = memory;
+            return below
+                .tell(Input::Start(start(group, Work::Commit(transaction.tables_in(group)))));
+        }
+        let prepare = |group: &GroupId| {
+            let (tables, participants) = (transaction.tables_in(*group), participants.clone());
+            let prepare =
+                Prepare { tables, participants, receipt: below.gateway.receipt(txn, *group)? };
+            Some(start(*group, Work::Shard(ShardWork::Prepare(Box::new(prepare)))))
+        };
+        let Some(prepares) = participants.iter().map(prepare).collect() else {
+            below.tell(Input::End(txn));
+            return self.fail_running(below, id, lost_registration());
+        };
+        // The session's next transaction must not find its own advisory locks in a prepared part.
+        let is_strict = transaction.changes_catalog || held.is_some();
+        let context = gateway::Context { leaders: below.leaders, now: below.now };
+        let commit = Commit { client: owner, txn, prepares, is_strict, memory };
+        below.commits.begin(commit, below.gateway, context);
+    }
+}

@@ -1,0 +1,255 @@
+//! The transaction that a session is in, for as long as it is not committed.
+//!
+//! Its writes are here: leaders have locked their rows, and are sent what was written with each statement.
+//! What a leader has of it may be lost at any time; the commit says then whether it was needed.
+//!
+//! ```text
+//! writes  its rows in each group, and savepoints     commit  its end
+//! ```
+
+mod commit;
+mod writes;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, GroupId, Timestamp};
+use phantom_sql::bound::Command;
+use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE};
+use phantom_sql::schema::SchemaChange;
+use phantom_sql::settings::Isolation;
+use phantom_sql::statement::Planned;
+use phantom_types::{Dictionary, Relations};
+use phantom_wire::pg::Outcome;
+
+pub use self::writes::{Snapshot, Transaction};
+use super::state::Session;
+use super::{Below, SessionId, Sessions};
+use crate::catalog::{own_objects, own_statistics, seen_from};
+use crate::gateway::{Input, Part};
+use crate::leader::work::{Kept, Level};
+use crate::span::Spanned;
+
+impl Sessions {
+    /// The transaction of a session, which begins if there is none.
+    pub(super) fn transaction(&mut self, below: &mut Below<'_>, id: SessionId) -> &mut Transaction {
+        let session = self.live.get_mut(&id).expect("it has just asked");
+        session.transaction.get_or_insert_with(|| {
+            let txn = below.gateway.next_txn(below.leaders);
+            Box::new(Transaction::new(txn, below.gateway.memory().share()))
+        })
+    }
+
+    /// Makes a statement that would have been a transaction by itself the first part of one, which
+    /// commits after it: it writes in several groups.
+    pub(super) fn begin_implicit_transaction(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        let running = session.running.as_mut().expect("its statement runs");
+        if !std::mem::replace(&mut running.is_part, true) {
+            session.pg.begin_implicit_transaction();
+            // Such a statement runs at READ COMMITTED, as it does in one group.
+            self.transaction(below, id).has_begun = true;
+        }
+    }
+
+    /// Whether the leader of a group, or of any, must know a session's transaction to run its statement.
+    pub(super) fn needs_transaction(&self, id: SessionId, group: Option<GroupId>) -> bool {
+        let session = self.live.get(&id).expect("its statement runs");
+        let running = session.running.as_ref().expect("its statement runs");
+        // `nextval` may wait for a lock, and deadlocks are only found among the locks of transactions.
+        let may_wait = |planned: &Planned| {
+            planned.takes_locks() || !planned.sequences.is_empty() && session.transaction.is_some()
+        };
+        let takes_locks = running.query().is_none_or(|planned| may_wait(planned));
+        let has_written = session.transaction.as_ref().is_some_and(|it| match group {
+            Some(group) => {
+                it.state.groups.get(&group).is_some_and(crate::gateway::Written::has_rows)
+            }
+            None => it.has_written(),
+        });
+        let is_committed = session.pg.settings().isolation().is_read_committed();
+        running.is_part && (takes_locks || has_written || !is_committed)
+    }
+
+    /// Whether a session's statement reads at a snapshot that its transaction does not have yet.
+    pub(super) fn wants_snapshot(&mut self, below: &mut Below<'_>, id: SessionId) -> bool {
+        self.needs_transaction(id, None)
+            && matches!(self.isolation(below, id), (level, None) if level > Level::ReadCommitted)
+    }
+
+    /// What the leader of a group must know of a session's transaction, which begins if there is none.
+    pub(super) fn whole_part(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        group: GroupId,
+    ) -> Part {
+        let (level, read_ts) = self.isolation(below, id);
+        Part { level, read_ts, ..self.transaction(below, id).state.part(group) }
+    }
+
+    /// The isolation level and the snapshot of a session's statement, whose transaction begins if there is none.
+    pub(super) fn isolation(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+    ) -> (Level, Option<Timestamp>) {
+        let session = self.live.get(&id).expect("its statement runs");
+        let running = session.running.as_ref().expect("its statement runs");
+        let level = level_of(session.pg.settings().isolation());
+        let settles =
+            running.query().is_some_and(|it| matches!(it.query.command, Command::Settle(_)));
+        let enforces = running.change.as_ref().is_some_and(|change| change.enforces());
+        // The change itself comes first and takes the snapshot, as any first statement does.
+        let is_step = running.query().is_some() && session.pg.reads_newest_rows();
+        let transaction = self.transaction(below, id);
+        if !std::mem::replace(&mut transaction.has_begun, true) {
+            // A savepoint may have come before SET TRANSACTION, a query has not.
+            transaction.state.level = level;
+        }
+        if enforces || settles || is_step {
+            // Constraints and rewrites cover all committed rows, also those that the snapshot lacks.
+            return (Level::ReadCommitted, None);
+        }
+        (transaction.state.level, transaction.state.read_ts)
+    }
+
+    /// A leader has run a statement of a session's transaction, which goes on.
+    pub(super) fn keep_writes(&mut self, id: SessionId, kept: Kept) -> Outcome {
+        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let group = running.expect("the caller looked it up").group;
+        self.keep_spanned(id, Spanned { count: kept.count, kept: vec![(group, kept)] })
+    }
+
+    /// The same for a statement that any number of leaders have taken part in.
+    pub(super) fn keep_spanned(
+        &mut self,
+        id: SessionId,
+        Spanned { count, kept }: Spanned,
+    ) -> Outcome {
+        let Session { transaction, running, .. } =
+            &mut **self.live.get_mut(&id).expect("the caller looked it up");
+        let running = running.as_mut().expect("the caller looked it up");
+        let transaction = transaction.as_mut().expect("a statement is a part of it");
+        let tables = running.query().map_or(&[][..], |planned| &planned.tables);
+        let is_analysis = running.statement.as_ref().is_some_and(|it| it.is_analysis());
+        let kept: Result<(), Error> = kept
+            .into_iter()
+            .try_for_each(|(group, kept)| transaction.keep(group, tables, kept).map(drop));
+        match (kept.map(|()| count), &mut running.change) {
+            (Err(error), _) => Outcome::Failed(error),
+            (Ok(rows), None) => {
+                transaction.changes_catalog |= is_analysis;
+                Outcome::Done { rows, notices: Vec::new() }
+            }
+            (Ok(_), Some(change)) => {
+                transaction.changes_catalog = true;
+                change.end()
+            }
+        }
+    }
+
+    /// The version of the catalog as a session sees it.
+    pub(super) fn catalog_version(&mut self, id: SessionId) -> u64 {
+        let transaction = self.live.get(&id).and_then(|session| session.transaction.as_ref());
+        if transaction.is_some_and(|transaction| transaction.changes_catalog) {
+            self.catalog_of(id).version()
+        } else {
+            self.catalog.version()
+        }
+    }
+
+    /// The catalog as a session sees it: what is applied, under what its transaction has changed.
+    pub(super) fn catalog_of(&mut self, id: SessionId) -> Arc<CatalogSnapshot> {
+        let session = self.live.get_mut(&id).map(|session| &mut **session);
+        let database = session.as_ref().and_then(|it| it.pg.settings().other_database());
+        let applied = self.catalog.of_database(database);
+        let Some(Session { transaction: Some(transaction), pg, .. }) = session else {
+            return applied;
+        };
+        let Some(rows) = transaction.catalog_rows().filter(|_| transaction.changes_catalog) else {
+            return applied;
+        };
+        let basis = (applied.version(), rows.revision());
+        match &transaction.catalog {
+            Some((of, catalog)) if *of == basis => return Arc::clone(catalog),
+            _ => {}
+        }
+        let own = own_objects(rows).expect("what was decoded before it was written");
+        let own = seen_from(database.unwrap_or(FIRST_DATABASE), &own);
+        self.own_catalogs += 1;
+        let catalog = applied.with(self.own_catalogs, own);
+        let catalog = Arc::new(catalog.with_statistics(own_statistics(rows)));
+        transaction.catalog = Some((basis, Arc::clone(&catalog)));
+        pg.see(Dictionary::of(Arc::clone(&catalog) as Arc<dyn Relations>));
+        catalog
+    }
+
+    /// What a session's change of the catalog is decided by, and the database that it is made in; what is of the
+    /// whole cluster is decided by all that there is.
+    pub(super) fn catalog_for(
+        &mut self,
+        id: SessionId,
+        change: &SchemaChange,
+    ) -> (Arc<CatalogSnapshot>, u32) {
+        let session = self.live.get(&id).expect("the caller looked it up");
+        let database = session.pg.settings().other_database().unwrap_or(FIRST_DATABASE);
+        if !change.is_of_cluster() {
+            return (self.catalog_of(id), database);
+        }
+        (self.catalog_of_cluster(id), FIRST_DATABASE)
+    }
+
+    /// The catalog of all databases, as a session's transaction sees it.
+    pub(super) fn catalog_of_cluster(&self, id: SessionId) -> Arc<CatalogSnapshot> {
+        let session = self.live.get(&id).expect("the caller looked it up");
+        let own = session.transaction.as_ref().and_then(|transaction| transaction.catalog_rows());
+        let seen = own.map(|own| self.catalog.all_seen_by(own));
+        let seen = seen.transpose().expect("what was decoded before it was written");
+        seen.unwrap_or_else(|| self.snapshot())
+    }
+
+    /// Takes a session's transaction, which is over for it: it sees the applied catalog again.
+    fn take_transaction(&mut self, id: SessionId) -> Option<Box<Transaction>> {
+        let session = self.live.get_mut(&id)?;
+        let transaction = session.transaction.take()?;
+        if transaction.changes_catalog {
+            let database = session.pg.settings().other_database();
+            session.pg.see(Dictionary::of(Arc::new(self.catalog.in_database(database))));
+        }
+        Some(transaction)
+    }
+
+    /// Nothing of a session's transaction has happened.
+    pub(super) fn roll_back(&mut self, below: &mut Below<'_>, id: SessionId) {
+        if let Some(transaction) = self.take_transaction(id) {
+            below.tell(Input::End(transaction.id()));
+        }
+    }
+
+    pub(super) fn savepoint(&mut self, below: &mut Below<'_>, id: SessionId) {
+        self.transaction(below, id).save(below.gateway.next_flow());
+    }
+
+    pub(super) fn roll_back_to(&mut self, below: &mut Below<'_>, id: SessionId, savepoint: usize) {
+        let session = self.live.get_mut(&id).expect("it has just asked");
+        let transaction = session.transaction.as_mut().expect("it has savepoints");
+        let (left, from) = transaction.roll_back_to(savepoint);
+        below.tell(Input::Undo(transaction.id(), from));
+        if !left.is_empty() {
+            below.tell(Input::Leave(GroupId::ROWS, transaction.id(), left));
+        }
+    }
+
+    pub(super) fn release_savepoint(&mut self, id: SessionId, savepoint: usize) {
+        let session = self.live.get_mut(&id).expect("it has just asked");
+        let transaction = session.transaction.as_mut().expect("it has savepoints");
+        transaction.release(savepoint);
+    }
+}
+
+fn level_of(isolation: Isolation) -> Level {
+    match isolation {
+        Isolation::ReadCommitted => Level::ReadCommitted,
+        Isolation::RepeatableRead => Level::RepeatableRead,
+        Isolation::Serializable => Level::Serializable,
+    }
+}

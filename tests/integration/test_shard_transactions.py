@@ -1,0 +1,224 @@
+"""Transactions across shards, through two gateways of three nodes."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+import pytest
+from kit.cluster import wait_until
+from kit.gauges import metric
+from kit.waiting import blocked, connections, result
+
+ACCOUNTS = 16
+TOTAL = [(100 * ACCOUNTS,)]
+SUM = "SELECT sum(balance) FROM account"
+
+
+@pytest.fixture
+def sessions(sharding_cluster):
+    """Give a session on each node, and accounts in four shards."""
+    with connections(*sharding_cluster.nodes) as opened:
+        db = opened[0]
+        db.execute(
+            "CREATE TABLE account (id int PRIMARY KEY, balance int NOT NULL, name text UNIQUE)"
+        )
+        db.execute("SELECT create_distributed_table('account', 'id', shard_count => 4)")
+        db.execute("INSERT INTO account SELECT i, 100 FROM generate_series(1, $1) i", [ACCOUNTS])
+        yield opened
+
+
+@pytest.fixture
+def apart(sessions):
+    """Give two accounts in different shards."""
+    shard = "get_shard_id_for_distribution_column('account', id)"
+    rows = result(sessions[0], f"SELECT min(id) FROM account GROUP BY {shard} ORDER BY 1")
+    return rows[0][0], rows[1][0]
+
+
+def add(key, amount):
+    return f"UPDATE account SET balance = balance + {amount} WHERE id = {key}"
+
+
+def total(cluster, name):
+    return sum(metric(node, f"phantomdb_{name}") for node in cluster.nodes)
+
+
+def test_a_transfer_commits_on_both_shards_and_leaves_no_record(sharding_cluster, sessions, apart):
+    a, b, _ = sessions
+    commits = 'commits_total{path="several_groups"}'
+    before = total(sharding_cluster, commits)
+    with a.transaction():
+        a.execute(add(apart[0], -30))
+        a.execute(add(apart[1], 30))
+        assert result(b, "SELECT count(*) FROM account WHERE balance <> 100") == [(0,)]
+    assert result(b, "SELECT balance FROM account WHERE balance <> 100 ORDER BY 1") == [
+        (70,),
+        (130,),
+    ]
+    wait_until(
+        sharding_cluster.nodes[0],
+        "the commit is counted",
+        lambda: total(sharding_cluster, commits) == before + 1,
+    )
+    for gauge in "prepared_parts", "commit_outcomes":
+        wait_until(
+            sharding_cluster.nodes[0],
+            f"no {gauge} are left",
+            lambda gauge=gauge: total(sharding_cluster, gauge) == 0,
+        )
+
+
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+def test_sums_are_right_during_transfers(sessions, level):
+    def transfer(db, step):
+        for turn in range(25):
+            keys = 1 + turn % ACCOUNTS, 1 + (turn + step) % ACCOUNTS
+            text = f"BEGIN ISOLATION LEVEL {level}; {add(keys[0], -1)}; {add(keys[1], 1)}; COMMIT"
+            if result(db, text) != "BEGIN":
+                db.execute("ROLLBACK")
+
+    a, b, reader = sessions
+    with ThreadPoolExecutor(2) as threads:
+        running = [threads.submit(transfer, a, 3), threads.submit(transfer, b, 5)]
+        while not all(it.done() for it in running):
+            assert result(reader, SUM) == TOTAL
+        for it in running:
+            it.result()
+    assert result(reader, SUM) == TOTAL
+    assert result(reader, "SELECT count(*) > 0 FROM account WHERE balance <> 100") == [(True,)]
+
+
+def test_a_snapshot_covers_shards_that_it_has_not_read_yet(sessions, apart):
+    a, b, _ = sessions
+    a.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    assert result(a, f"SELECT balance FROM account WHERE id = {apart[0]}") == [(100,)]
+    b.execute(f"{add(apart[0], -1)}; {add(apart[1], 1)}")
+    assert result(a, f"SELECT balance FROM account WHERE id = {apart[1]}") == [(100,)]
+    assert result(a, add(apart[1], 1)) == "40001"
+    a.execute("ROLLBACK")
+
+
+def test_write_skew_across_shards_fails_under_serializable(sessions, apart):
+    a, b, _ = sessions
+    for db, (read, written) in (a, apart), (b, apart[::-1]):
+        db.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+        db.execute(f"SELECT balance FROM account WHERE id = {read}")
+        db.execute(add(written, -100))
+    assert [result(db, "COMMIT") for db in (a, b)] == ["COMMIT", "40001"]
+
+
+def test_a_deadlock_across_shards_fails_the_younger_transaction(sharding_cluster, sessions, apart):
+    a, b, observer = sessions
+    before = total(sharding_cluster, "shard_deadlocks_total")
+    for db, key in zip((a, b), apart, strict=True):
+        db.execute(f"BEGIN; {add(key, 1)}")
+    older = blocked(a, add(apart[1], -1), observer=observer)
+    assert result(b, add(apart[0], -1)) == "40P01"
+    b.execute("ROLLBACK")
+    assert older() == "UPDATE 1"
+    a.execute("COMMIT")
+    assert result(observer, SUM) == TOTAL
+    wait_until(
+        sharding_cluster.nodes[0],
+        "it is counted",
+        lambda: total(sharding_cluster, "shard_deadlocks_total") > before,
+    )
+
+
+def test_a_deadlock_of_a_row_and_an_advisory_lock_is_broken(sessions):
+    a, b, observer = sessions
+    a.execute(f"BEGIN; {add(1, 0)}")
+    b.execute("BEGIN; SELECT pg_advisory_xact_lock(28)")
+    older = blocked(a, "SELECT 1 FROM pg_advisory_xact_lock(28)", observer=observer)
+    assert result(b, add(1, 0)) == "40P01"
+    b.execute("ROLLBACK")
+    assert older() == [(1,)]
+    a.execute("COMMIT")
+
+
+def test_a_savepoint_undoes_writes_and_locks_in_every_shard(sessions, apart):
+    a, b, _ = sessions
+    a.execute(f"BEGIN; {add(apart[0], 5)}; SAVEPOINT s; UPDATE account SET balance = 0")
+    assert result(b, f"SELECT 1 FROM account WHERE id = {apart[1]} FOR UPDATE NOWAIT") == "55P03"
+    a.execute("ROLLBACK TO s")
+    assert result(b, add(apart[1], -5)) == "UPDATE 1"
+    a.execute("COMMIT")
+    assert result(b, SUM) == TOTAL
+
+
+def test_updates_of_all_shards_queue_instead_of_deadlocking(sessions):
+    def raise_all(db):
+        return [result(db, "UPDATE account SET balance = balance + 1") for _ in range(5)]
+
+    with ThreadPoolExecutor(3) as threads:
+        assert list(threads.map(raise_all, sessions)) == [[f"UPDATE {ACCOUNTS}"] * 5] * 3
+    assert result(sessions[0], "SELECT DISTINCT balance FROM account") == [(115,)]
+
+
+def test_a_unique_value_is_unique_across_shards(sessions, apart):
+    a, b, observer = sessions
+    a.execute(f"BEGIN; UPDATE account SET name = 'x' WHERE id = {apart[0]}")
+    second = blocked(b, f"UPDATE account SET name = 'x' WHERE id = {apart[1]}", observer=observer)
+    a.execute("COMMIT")
+    assert second() == "23505"
+    assert result(b, "SELECT id FROM account WHERE name = 'x'") == [(apart[0],)]
+
+
+def test_a_parent_cannot_go_while_another_shard_gets_its_child(sessions):
+    a, b, observer = sessions
+    a.execute("CREATE TABLE card (id int PRIMARY KEY, account int REFERENCES account)")
+    a.execute("SELECT create_distributed_table('card', 'id', shard_count => 4)")
+    a.execute("BEGIN; INSERT INTO card SELECT i, 1 FROM generate_series(20, 27) i")
+    deletion = blocked(b, "DELETE FROM account WHERE id = 1", observer=observer)
+    a.execute("COMMIT")
+    assert deletion() == "23503"
+
+
+def test_an_idempotency_key_commits_with_the_shards(sessions, apart):
+    text = f"BEGIN; SET LOCAL phantom.idempotency_key = 'transfer-1'; {add(apart[0], -1)}; {add(apart[1], 1)}"
+    a, b, _ = sessions
+    a.execute(f"{text}; COMMIT")
+    assert result(b, text) == "PH010"
+    b.execute("ROLLBACK")
+    assert result(b, "SELECT max(balance) FROM account") == [(101,)]
+
+
+@pytest.mark.parametrize(("end", "rows"), [("COMMIT", 3_000), ("ROLLBACK", 0)])
+def test_a_large_transaction_is_all_or_nothing(sessions, end, rows):
+    a, b, _ = sessions
+    a.execute("CREATE TABLE wide (id serial, filler text)")
+    a.execute("SELECT create_distributed_table('wide', 'id', shard_count => 4)")
+    a.execute("BEGIN")
+    with a.cursor().copy("COPY wide (filler) FROM STDIN") as copy:
+        copy.write(("x" * 2_000 + "\n") * 3_000)
+    count = "SELECT count(DISTINCT id) FROM wide"
+    assert (result(a, count), result(b, count)) == ([(3_000,)], [(0,)])
+    a.execute(end)
+    assert result(b, count) == [(rows,)]
+
+
+def test_distributing_a_table_keeps_the_rows_written_meanwhile(sessions):
+    a, b, _ = sessions
+    a.execute("CREATE TABLE event (id int PRIMARY KEY)")
+
+    def insert():
+        for key in range(60):
+            b.execute("INSERT INTO event VALUES ($1)", [key])
+
+    with ThreadPoolExecutor(1) as thread:
+        inserting = thread.submit(insert)
+        a.execute("SELECT create_distributed_table('event', 'id', shard_count => 4)")
+        a.execute("CREATE INDEX ON event (id DESC)")
+        a.execute("SELECT undistribute_table('event')")
+        inserting.result()
+    assert result(a, "SELECT count(*) FROM event") == [(60,)]
+
+
+def test_a_cancelled_statement_releases_its_locks_in_every_shard(sessions, apart):
+    a, b, observer = sessions
+    a.execute(f"BEGIN; {add(apart[1], 0)}")
+    b.execute("SET lock_timeout = 200")
+    with pytest.raises(psycopg.errors.LockNotAvailable):
+        b.execute("UPDATE account SET balance = 0")
+    a.execute("COMMIT")
+    assert result(observer, "UPDATE account SET name = NULL") == f"UPDATE {ACCOUNTS}"
+    assert result(observer, SUM) == TOTAL
