@@ -1,21 +1,19 @@
-"""Lets tests import `kit`, and shares one oracle, one node and one cluster among them.
+"""Shares one oracle, one node and one cluster among the tests of a worker.
 
 The source tree itself stays out of the path: the installed package is tested.
 """
 
+import os
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import hypothesis
 import pytest
 from _pytest.runner import runtestprotocol
-
-sys.path.append(str(Path(__file__).parent))
-
 from kit.cluster import running_cluster, terms
 from kit.servers import has_postgres, postgres
 
+from phantomdb.client import processes
 from phantomdb.client.processes import Cluster, NodeProcess
 
 # The same examples in each run, however long the machine takes over one of them.
@@ -30,6 +28,20 @@ hypothesis.settings.register_profile(
     "roaming", hypothesis.settings.get_profile("steady"), derandomize=False
 )
 hypothesis.settings.load_profile("steady")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def port_range() -> Iterator[None]:
+    """Give each xdist worker ports of its own, so that none takes those of another's dead node."""
+    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    # A worker that replaces a crashed one gets a number beyond the count.
+    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) % workers
+    size = (processes._PORT_LAST - processes._PORT_FIRST) // workers
+    first = processes._PORT_FIRST + worker * size
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(processes, "_PORT_FIRST", first)
+        patch.setattr(processes, "_PORT_LAST", first + size)
+        yield
 
 
 @pytest.fixture(scope="session")
@@ -77,11 +89,6 @@ def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster
         yield cluster
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Put last what needs a program of cargo's: `ci/test` builds it while the others run."""
-    items.sort(key=lambda item: "program" in getattr(item, "fixturenames", ()))
-
-
 #: For each run of a test so far, whether leaders were elected during it.
 ELECTIONS = pytest.StashKey[list[bool]]()
 #: What fails so often is the cause of its elections.
@@ -109,7 +116,7 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
     item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
     reports = runtestprotocol(item, log=False, nextitem=nextitem)
     if any(report.failed for report in reports) and elections[-1] and len(elections) < RUNS_MAX:
-        item.config.get_terminal_writer().line(f"\n{item.nodeid}: failed in an election; again")
+        sys.stderr.write(f"\n{item.nodeid} failed during an election; running it again\n")
         # Through the hook, so that this run has a timeout of its own.
         return item.ihook.pytest_runtest_protocol(item=item, nextitem=nextitem)
     for report in reports:

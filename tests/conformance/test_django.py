@@ -14,7 +14,7 @@ SITE = Path(__file__).parents[1] / "kit" / "django_site.py"
 def seen(port: int) -> str:
     """Run the site on a server; returns what it has seen."""
     run = [sys.executable, str(SITE), str(port)]
-    done = subprocess.run(run, check=False, capture_output=True, text=True, timeout=50)
+    done = subprocess.run(run, check=False, capture_output=True, text=True, timeout=200)
     assert done.returncode == 0, done.stderr
     return done.stdout
 

@@ -7,6 +7,7 @@ told to, whatever its disk does.
 
 import http.client
 import json
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -68,7 +69,9 @@ def test_a_node_whose_disk_hangs_is_not_ready_and_says_so(tmp_path: Path) -> Non
         told = readiness(leader)
         assert (told["status"], told["ready"]) == (503, False)
         assert "its disk has not answered for" in told["why"]
-        assert metric(leader, "phantomdb_disk_pending_ms") > 1_000
+        # The metric is rounded down, so it may show exactly the limit at first.
+        pending = partial(metric, leader, "phantomdb_disk_pending_ms")
+        wait_until(leader, "the metric shows the stall", lambda: pending() > 1_000)
         seen_by = others[0]
         wait_until(seen_by, "others say so", lambda: state_of(seen_by, leader) == "stalled")
         for group in (SYSTEM_GROUP, ROWS_GROUP):

@@ -21,14 +21,16 @@ SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 PAUSE_S = 10.0
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_kill_9_of_all_nodes_at_once_loses_nothing_acknowledged(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "rounds", [pytest.param(1, marks=pytest.mark.smoke), ROUNDS], ids=["once", "repeatedly"]
+)
+def test_kill_9_of_all_nodes_at_once_loses_nothing_acknowledged(tmp_path, rounds):
     draw = random.Random(SEED)
     ledger = Ledger()
     with running_cluster(tmp_path) as cluster:
         prepare(cluster)
-        for _ in range(ROUNDS):
+        for _ in range(rounds):
             with Clients(cluster, ledger):
                 ledger.wait_for(draw.randint(50, 400))
                 for node in cluster.nodes:

@@ -20,8 +20,9 @@ pytestmark = pytest.mark.slow
 
 #: What a start takes beside what is waited for: Python, the log, an election.
 SLACK_S = 10.0
-#: What is kept in reserve of the clock where syncs are quick, in seconds.
-RESERVE_S = 1.0
+#: The clock's reserve is five times the duration of a sync, within these bounds, in seconds. Syncs
+#: vary on a real machine; the clock's unit tests check the exact values.
+RESERVE_MIN_S, RESERVE_MAX_S = 1.0, 10.0
 CAUSES = ("silence", "support_withdrawn", "handover", "farewell", "alone")
 
 
@@ -86,8 +87,8 @@ def test_a_cluster_of_one_waits_for_its_clock_after_a_kill(tmp_path: Path) -> No
         filled(node)
         for _ in range(2):
             node.kill()
-            assert started([node]) < RESERVE_S + SLACK_S
-            assert 0 < clock_waits_s(node) <= RESERVE_S
+            assert started([node]) < clock_waits_s(node) + SLACK_S
+            assert RESERVE_MIN_S <= clock_waits_s(node) <= RESERVE_MAX_S
             reads_by_lease(node)
 
 
@@ -96,12 +97,20 @@ def test_three_that_were_killed_serve_soon_and_say_why_they_elected(tmp_path: Pa
         filled(cluster.nodes[0])
         for node in cluster.nodes:
             node.kill()
-        assert started(cluster.nodes) < 5 + SLACK_S
-        assert all(0 < clock_waits_s(node) <= RESERVE_S for node in cluster.nodes)
+        took_s = started(cluster.nodes)
+        waits_s = [clock_waits_s(node) for node in cluster.nodes]
+        assert all(RESERVE_MIN_S <= wait_s <= RESERVE_MAX_S for wait_s in waits_s)
+        # Promises made before the kill run out too; they grow with slow syncs as the reserve does.
+        assert took_s < 5 * max(waits_s) + SLACK_S
         reads_by_lease(leader_of(cluster, ROWS_GROUP))
-        begun = elections(cluster.nodes)
-        assert sum(begun.values()) >= 2
-        assert begun.keys() <= {"silence", "support_withdrawn"}
+
+        # Each group's first election has one of these causes. On a busy machine more may follow,
+        # for instance when a leader with slow syncs transfers leadership.
+        def has_counted_both_groups() -> bool:
+            begun = elections(cluster.nodes)
+            return begun.get("silence", 0) + begun.get("support_withdrawn", 0) >= 2
+
+        wait_until(cluster.nodes[0], "both elections are counted", has_counted_both_groups)
 
 
 def test_the_transfer_target_of_a_leader_that_was_stopped_says_so(tmp_path: Path) -> None:

@@ -5,7 +5,6 @@ builds; `workload/processes.rs` there says what it is told. `PHANTOM_KILLS` rais
 rounds, `PHANTOM_SEED` draws other statements and another order.
 """
 
-import json
 import os
 import random
 import subprocess
@@ -15,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_ready, wait_until
+from kit.crates import DRIVEN_BY_PYTHON, programs
 from kit.gauges import metric
 
 from phantomdb.client.processes import Cluster
@@ -23,25 +23,12 @@ ROUNDS = int(os.environ.get("PHANTOM_KILLS", "2"))
 SEED = os.environ.get("PHANTOM_SEED", "1")
 #: Kinds of work that are done beside each other.
 WORK = ["Lists Bank", "Lists Batches", "Relations Queue", "Altered Tables", "Rows Registers"]
-#: How long all tests may take to be built from nothing, in seconds.
-BUILD_S = 3_600
-#: Where `ci/test` builds them.
-TARGET = {"CARGO_TARGET_DIR": str(Path.home() / ".cache" / "phantomdb" / "target")}
 
 
 @pytest.fixture(scope="module")
 def program() -> str:
     """Return the program that has the reactor's tests."""
-    # With the features of `ci/test`: with others, all crates would be built once more.
-    build = ["cargo", "test", "--locked", "--workspace", "--features=mutants", "--no-run"]
-    build += ["--message-format=json"]
-    here, environment = Path(__file__).parent, TARGET | os.environ
-    said = subprocess.run(
-        build, cwd=here, env=environment, check=True, stdout=subprocess.PIPE, timeout=BUILD_S
-    )
-    built = [it for it in map(json.loads, said.stdout.splitlines()) if it.get("executable")]
-    [found] = [it for it in built if it["target"]["src_path"].endswith("reactor/tests/it/main.rs")]
-    return str(found["executable"])
+    return programs()["reactor", "it"].executable
 
 
 @contextmanager
@@ -49,7 +36,7 @@ def clients(program: str, cluster: Cluster, work: str) -> Iterator[Callable[[str
     """Run the clients; gives what tells them an order and waits for its answer."""
     ports = " ".join(str(node.pg.port) for node in cluster.nodes)
     with subprocess.Popen(
-        [program, "--ignored", "--nocapture", "clients_of_processes"],
+        [program, "--ignored", "--nocapture", DRIVEN_BY_PYTHON],
         env={"PHANTOM_PORTS": ports, "PHANTOM_WORK": work, "PHANTOM_SEED": SEED},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -93,7 +80,7 @@ def is_quiet(cluster: Cluster) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(900 + 30 * ROUNDS, func_only=True)  # The build may be under way still.
+@pytest.mark.timeout(900 + 30 * ROUNDS, func_only=True)  # The fixture may have to build.
 @pytest.mark.parametrize("work", WORK)
 def test_clients_are_told_the_truth(tmp_path: Path, program: str, work: str) -> None:
     draw = random.Random(f"{SEED} {work}")

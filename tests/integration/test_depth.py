@@ -102,6 +102,7 @@ def deep(shared_cluster: Cluster) -> Iterator[Cluster]:
         settled(lambda: undisturbed(db.query("DROP TABLE IF EXISTS deep, beside")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 def test_any_form_at_any_depth_is_answered_or_refused_by_every_node(
     deep: Cluster, form: str
@@ -117,6 +118,7 @@ def test_any_form_at_any_depth_is_answered_or_refused_by_every_node(
     assert all(node.is_running for node in deep.nodes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", PLACES)
 def test_depth_is_bounded_wherever_it_stands(deep: Cluster, place: str) -> None:
     for node in deep.nodes:

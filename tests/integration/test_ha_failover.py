@@ -173,6 +173,7 @@ class TestReplicationLag:
 @pytest.mark.destructive
 @pytest.mark.usefixtures("nodes")
 class TestFailoverScenarios:
+    @pytest.mark.smoke
     def test_automatic_failover_on_primary_failure(
         self, cluster: Cluster, haproxy: Fronts, record_property: Record
     ) -> None:

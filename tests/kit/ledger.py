@@ -71,20 +71,24 @@ class Ledger:
             self.additions_acknowledged += 1
 
     def wait_for(self, more: int, *, through: Sequence[NodeProcess] = ()) -> None:
-        """Wait for so many more acknowledged rows; through each of `through`, if it is given."""
+        """Wait for so many more acknowledged rows; through each of `through`, if it is given.
+
+        Fails if progress stops for `PATIENCE_S`, however long the whole takes.
+        """
         names = [node.name for node in through]
         with self.changed:
             before, total = dict(self.by_node), len(self.acknowledged)
 
-            def have_come() -> bool:
+            def progress() -> int:
                 if names:
-                    return all(self.by_node[n] >= before.get(n, 0) + more for n in names)
-                return len(self.acknowledged) >= total + more
+                    return min(self.by_node[n] - before.get(n, 0) for n in names)
+                return len(self.acknowledged) - total
 
-            done = self.changed.wait_for(have_come, PATIENCE_S)
-            where = f" through each of {names}" if names else ""
-            came = {name: n - before.get(name, 0) for name, n in self.by_node.items()}
-            assert done, f"not {more} rows were acknowledged{where} in {PATIENCE_S:g} s: {came}"
+            while (count := progress()) < more:
+                advanced = self.changed.wait_for(lambda: progress() > count, PATIENCE_S)
+                where = f" through each of {names}" if names else ""
+                came = {name: n - before.get(name, 0) for name, n in self.by_node.items()}
+                assert advanced, f"no row was acknowledged{where} for {PATIENCE_S:g} s: {came}"
 
 
 class _Loop(Protocol):

@@ -18,6 +18,8 @@ use crate::trouble::{self, Trouble, sometimes, strength};
 
 const NODES: u32 = 3;
 const SEEDS: u64 = 100;
+/// From this many seeds on, even the rarest event must occur. `ci/nightly` runs enough of them.
+const SEEDS_FOR_RARE_EVENTS: u64 = 400;
 /// Longer than any packet takes, and than a frame is waited for whose length was flipped: its link
 /// breaks then, though the trouble is over.
 const LINKS_ARE_EMPTY_NS: Nanos = 11_000 * MS;
@@ -148,6 +150,6 @@ fn every_statement_ends_and_is_told_the_truth() {
     // A few seeds may have little of some kind.
     let is_little = total[..OFTEN].iter().any(|count| *count < seeds / 10);
     // That is rare: a client has to lose sight of a commit, and to ask again.
-    let is_little = is_little || seeds >= 4 * SEEDS && total[TOLD_LATER] == 0;
+    let is_little = is_little || seeds >= SEEDS_FOR_RARE_EVENTS && total[TOLD_LATER] == 0;
     assert!(seeds < SEEDS || !is_little, "too little happened: {total:?}");
 }

@@ -1,0 +1,45 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  part:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [release, slow, fault, seeds, mutants, conformance]
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --volume /dev:/dev # Tests mount loop devices and create networks.
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/prepare
+      - if: matrix.part == 'conformance'
+        run: apt-get install -y --no-install-recommends maven openjdk-17-jdk-headless
+      - if: matrix.part == 'conformance'
+        uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/clients/go/go.mod
+          cache: false
+      - if: matrix.part == 'conformance'
+        uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: ci/nightly ${{ matrix.part }}
+        env:
+          PHANTOM_SPLITS: 30
+          PYTEST_ADDOPTS: --junitxml=${{ matrix.part }}.xml
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: ${{ matrix.part }}
+          path: ${{ matrix.part }}.xml
+          if-no-files-found: ignore

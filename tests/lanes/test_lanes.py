@@ -1,0 +1,60 @@
+"""The lanes that the scripts in ci/ run hold every Python and Rust test, each exactly once."""
+
+import os
+import re
+import subprocess
+import sys
+from collections import Counter
+from functools import cache
+from pathlib import Path
+
+import pytest
+from kit.crates import DRIVEN_BY_PYTHON
+
+ROOT = Path(__file__).parents[2]
+SCRIPTS = {name: (ROOT / "ci" / name).read_text() for name in ("check", "test", "nightly")}
+
+pytestmark = pytest.mark.timeout(900)
+
+
+@cache
+def collected(*options):
+    command = [sys.executable, "-P", "-m", "pytest", "--collect-only", "-q", *options]
+    done = subprocess.run(
+        [*command, "-o", "testpaths=tests rust_core"],
+        cwd=ROOT,
+        env=os.environ | {"PYTEST_ADDOPTS": ""},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return re.findall(r"(?m)^(?:tests|rust_core)/\S+::.*$", done.stdout)
+
+
+def test_the_lanes_together_collect_every_test_once():
+    lanes = set(re.findall(r"(?m)^[^#\n]* lane (\w+)", "".join(SCRIPTS.values())))
+    found = Counter(test for lane in lanes for test in collected("--lane", lane))
+    assert found == Counter(collected())
+
+
+def test_every_python_test_in_the_sources_is_collected():
+    written = {
+        (path.relative_to(ROOT).as_posix(), name)
+        for path in (ROOT / "tests").rglob("*.py")
+        for name in re.findall(r"(?m)^ *(?:async )?def (test_\w+)", path.read_text())
+    }
+    ids = (test.partition("[")[0].split("::") for test in collected() if test.startswith("tests/"))
+    assert written == {(parts[0], parts[-1]) for parts in ids}
+
+
+def test_every_rust_test_in_the_sources_is_collected():
+    # Other attributes and comments may stand between `#[test]` and its function.
+    test = re.compile(r"#\[test\]\n(?:\s*(?:#\[|//).*\n)*\s*fn (\w+)")
+    written = {
+        (path.relative_to(ROOT).parts[1], name)
+        for path in (ROOT / "rust_core").rglob("*.rs")
+        for name in test.findall(path.read_text())
+    }
+    ids = (test.split("/") for test in collected() if test.startswith("rust_core/"))
+    assert written - {(parts[1], parts[-1]) for parts in ids} == {("reactor", DRIVEN_BY_PYTHON)}
