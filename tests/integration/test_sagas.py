@@ -10,7 +10,7 @@ from contextlib import closing
 import psycopg
 import pytest
 from click.testing import CliRunner
-from kit.applications import CommitCutter, dsn_of, eventually
+from kit.applications import CommitCutter, SagaWorker, dsn_of, eventually
 
 import phantomdb
 from phantomdb import Refused, Retry, Saga
@@ -330,3 +330,10 @@ def test_tables_show_keys_as_text(db, command):
         assert "[red]it's\\x1b[2J" in shown
     assert '{"card": "4242"}' in shown
     assert "no saga has the id or key 'other'" in command("show", "other", code=1)
+
+
+def test_a_worker_whose_module_does_not_import_exits_with_the_reason(dsn, tmp_path):
+    (tmp_path / "shop.py").write_text("import not_installed")
+    with SagaWorker("shop", dsn, tmp_path / "log") as worker:
+        assert worker.process.wait(WAIT_S) == 2
+    assert "cannot import 'shop': ModuleNotFoundError" in worker.log.read_text()
