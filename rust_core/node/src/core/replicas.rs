@@ -53,10 +53,11 @@ impl NodeCore {
     }
 
     fn open_replica(&mut self, group: GroupId, request: RequestId) {
-        // Not known is it of a group in which nothing was written since it is here.
         let horizon = self.leaders.horizon();
         // A prepared part may be a commit that its client knows of; only the leader waits for it.
-        let input = match horizon.newest_applied(group).filter(|_| !horizon.has_prepared(group)) {
+        // This is asked first, because the apply worker may resolve the part at any moment.
+        let has_prepared = horizon.has_prepared(group);
+        let input = match horizon.newest_applied(group).filter(|_| !has_prepared) {
             Some(newest) => Input::Open(request, newest, Term(0)),
             None => Input::Refused(request, Refusal::NotLeader),
         };

@@ -175,7 +175,12 @@ fn fence_of(planned: &Planned, set: u32, at: Timestamp) -> Fence {
         let is_here = table.colocation != NOBODYS && table.sets().contains(&set);
         is_here.then(|| range(RelationId { set, number: table.storage_id }))
     };
-    let reads: Set<KeyRange> = planned.tables.iter().filter_map(rows_of).collect();
+    let mut reads: Set<KeyRange> = planned.tables.iter().filter_map(rows_of).collect();
+    // A commit may have only such an index entry here, and its row in another shard.
+    for table in planned.tables.iter().filter(|table| table.sets().contains(&set)) {
+        let global = table.indexes.iter().filter(|index| index.is_global(table));
+        reads.extend(global.map(|index| range(RelationId { set, number: index.storage_id })));
+    }
     let skipped = planned.locks.iter().filter(|lock| lock.taken == WhenTaken::Skip);
     let skipped = skipped.filter_map(|lock| planned.tables.get(usize::from(lock.relation)));
     let mut skips: Vec<KeyRange> = skipped.filter_map(rows_of).collect();
