@@ -183,7 +183,7 @@ mod tests {
         let account = Account::new(0);
         let mut sender = Parts::new(account.share());
         let message: Vec<u8> = (0..PART_BYTES * 2 + 5).map(|i| i as u8).collect();
-        sender.push(peer, Section::Requests, &message);
+        sender.push(peer, Section::Requests, None, &message);
         let parts = sender.waiting(peer);
         assert_eq!(parts.len(), 3);
         assert_eq!(account.held(), message.len() + parts.len());
@@ -208,7 +208,7 @@ mod tests {
     fn an_answer_that_is_too_large_to_travel_is_an_error_and_no_end_of_the_link() {
         let (mut leader, mut gateway) = (Parts::default(), Parts::default());
         let bytes = vec![0; MESSAGE_BYTES_MAX];
-        leader.push_reply(NodeId(2), 7, &Reply::Rows(Rows::Remote { count: 1, bytes }));
+        leader.push_reply(NodeId(2), 7, None, &Reply::Rows(Rows::Remote { count: 1, bytes }));
         let parts = leader.waiting(NodeId(2));
         let received = parts.iter().map(|part| gateway.receive(NodeId(1), Section::Replies, part));
         let message = received.last().expect("a part").expect("it fits").expect("it is whole");

@@ -254,8 +254,8 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(check_entry(&bytes[..cut]).is_ok(), cut == without_ops, "cut at {cut}");
         }
-        bytes[0] = 3;
-        assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { kind: 3, .. })));
+        bytes[0] = 4;
+        assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { kind: 4, .. })));
         bytes[0] = 1;
         bytes[1] = 1;
         assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { flags: 1, .. })));

@@ -99,7 +99,7 @@ impl Scene for GatewayScene {
             "read" => self.start(words, "SELECT v FROM t WHERE k = 1"),
             "write" => self.start(words, "UPDATE t SET v = 2 WHERE k = 1"),
             "commit" => self.start(words, "COMMIT"),
-            "end" => Input::End(GROUP, [number(words, 1) as u8; 16]),
+            "end" => Input::End([number(words, 1) as u8; 16]),
             "from" => Input::Reply(node(), number(words, 2), reply(words, node() == OWN)),
             "taken" => Input::Taken(self.owner(number(words, 1)), number(words, 2) as usize),
             "cancel" => Input::Cancel(self.owner(number(words, 1))),
@@ -204,6 +204,7 @@ fn shown(effect: Effect) -> String {
         Effect::Tell(Owner::Control(token), news) => {
             format!("tell control {token}: {}", told(news))
         }
+        Effect::Tell(owner, news) => format!("tell {owner:?}: {}", told(news)),
     }
 }
 
@@ -230,6 +231,7 @@ fn said(message: &ToLeader) -> String {
         ToLeader::Credit(flow, bytes) => format!("credit {flow}, {bytes} bytes"),
         ToLeader::Cancel(flow) => format!("cancel {flow}"),
         ToLeader::End(group, txn) => format!("end of transaction {} in group {}", txn[0], group.0),
+        ToLeader::Forget(_, txn) => format!("forget transaction {}", txn[0]),
         ToLeader::Undo(_, txn, from) => format!("transaction {} undoes from {from} on", txn[0]),
         ToLeader::Leave(_, txn, locks) => format!("transaction {} leaves {locks:?}", txn[0]),
     }
@@ -246,6 +248,8 @@ fn told(news: News) -> String {
         News::SystemRows(rows) => format!("{} spans", rows.len()),
         News::Sequences(news) => format!("{} sequences", news.drawn.len()),
         News::Finished(count, commit) => format!("finished {count} at {}", commit.0),
+        News::Shard(reply) => format!("{reply:?}"),
+        News::Spanned(_) | News::Snapshot(_) => unreachable!("only spanning jobs report these"),
         News::Kept(kept) => format!("kept {}", kept.count),
         News::Failed(error) => format!("failed {} {}", error.sqlstate, error.message),
     }

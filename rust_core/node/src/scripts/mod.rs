@@ -43,7 +43,11 @@ fn answer<S: Scene>(text: &str) -> String {
             writeln!(out, "{line}").expect("a string");
             if !line.starts_with('#') {
                 let words: Vec<&str> = line.split_whitespace().collect();
-                scene.run(&words, &mut seen);
+                let run = std::panic::AssertUnwindSafe(|| scene.run(&words, &mut seen));
+                assert!(
+                    std::panic::catch_unwind(run).is_ok(),
+                    "the script ends in a panic:\n{out}{seen:#?}"
+                );
             }
         }
     }

@@ -6,9 +6,11 @@ use phantom_types::QueryMemory;
 
 use super::{Below, Door, SessionId, Sessions};
 use crate::catalog::Catalog;
+use crate::commit::{Commits, Records};
 use crate::gateway::{Gateway, Leaders};
 use crate::runtime::Runtime;
 use crate::runtime::real::RealSpawner;
+use crate::span::Spans;
 
 /// Nobody leads anything.
 struct Nobody;
@@ -47,24 +49,28 @@ impl Leaders for Nobody {
 struct Connection {
     sessions: Sessions,
     gateway: Gateway,
+    spans: Spans,
+    commits: Commits,
     id: SessionId,
 }
 
 impl Connection {
     fn new() -> Self {
         let runtime = Runtime::inline(Arc::new(RealSpawner), SeededRandom::new(1));
+        let (spans, commits) =
+            (Spans::new(&runtime, 1 << 20), Commits::new(Records::new(Arc::default())));
         let mut sessions = Sessions::new(3, 100, Catalog::default(), Arc::new(runtime));
         let id = sessions.open(Door::Pg, "local", 7).expect("there is room");
         let gateway = Gateway::new(NodeId(3), QueryMemory::alone(1 << 20));
-        let mut connection = Self { sessions, gateway, id };
+        let mut connection = Self { sessions, gateway, spans, commits, id };
         connection.say(b"\0\0\0\x29\0\x03\0\0user\0postgres\0database\0postgres\0\0");
         assert!(connection.hears(), "a greeting");
         connection
     }
 
     fn with<T>(&mut self, what: impl FnOnce(&mut Sessions, &mut Below<'_>) -> T) -> T {
-        let gateway = &mut self.gateway;
-        what(&mut self.sessions, &mut Below { gateway, leaders: &Nobody, now: 0, wall_us: 0 })
+        let Self { sessions, gateway, spans, commits, .. } = self;
+        what(sessions, &mut Below { gateway, spans, commits, leaders: &Nobody, now: 0, wall_us: 0 })
     }
 
     fn say(&mut self, bytes: &[u8]) {

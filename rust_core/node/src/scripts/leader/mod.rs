@@ -80,6 +80,19 @@ impl Replica for FakeReplica {
         Some(Timestamp(self.last))
     }
 
+    fn observe(&mut self, stamp: Timestamp) -> bool {
+        self.last = self.last.max(stamp.0);
+        true
+    }
+
+    fn applied(&self, _: GroupId) -> LogIndex {
+        LogIndex(0)
+    }
+
+    fn has_shards(&self) -> bool {
+        false
+    }
+
     fn leader(&self, _: GroupId) -> NodeId {
         NodeId(2)
     }
