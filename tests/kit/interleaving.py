@@ -110,6 +110,8 @@ class Script:
     #: All that may be there then.
     drops: Sequence[str]
     protocol: str = "simple"
+    #: What PhantomDB alone runs after the setup.
+    distributions: Sequence[str] = ()
 
 
 class Ended(Enum):
@@ -469,7 +471,7 @@ def run(ports: tuple[int, int], script: Script) -> tuple[Ended | Differs, list[s
     with ExitStack() as tables:
         for port in ports:
             db = tables.enter_context(Frontend.connect(port))
-            for sql in script.setup:
+            for sql in [*script.setup, *(script.distributions if port == ports[1] else ())]:
                 assert not (answer := db.query(sql)).errors, (sql, answer.errors)
             tables.callback(db.query, f"DROP TABLE IF EXISTS {', '.join(script.drops)}")
         with ExitStack() as stack:

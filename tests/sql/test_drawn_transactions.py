@@ -23,6 +23,10 @@ SEEDS = int(os.environ.get("PHANTOM_SEEDS", "40"))
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
 #: Seeds that are one test.
 TOGETHER = 20
+DISTRIBUTIONS = (
+    "SELECT create_distributed_table('parent', 'k', shard_count => 4)",
+    "SELECT create_distributed_table('child', 'id', shard_count => 4)",
+)
 
 
 def shortened(ports: tuple[int, int], script: Script) -> tuple[Script, list[str], str]:
@@ -47,10 +51,21 @@ def shortened(ports: tuple[int, int], script: Script) -> tuple[Script, list[str]
 def test_drawn_transactions_have_postgresqls_answers(
     oracle: int, node: NodeProcess, first: int
 ) -> None:
-    ports = oracle, node.pg.port
+    compare_seeds((oracle, node.pg.port), first)
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("first", range(FIRST_SEED, FIRST_SEED + SEEDS, TOGETHER))
+def test_drawn_transactions_across_shards_have_postgresqls_answers(
+    oracle: int, sharding_node: NodeProcess, first: int
+) -> None:
+    compare_seeds((oracle, sharding_node.pg.port), first, DISTRIBUTIONS)
+
+
+def compare_seeds(ports: tuple[int, int], first: int, distributions: tuple[str, ...] = ()) -> None:
     ends: Counter[Ended] = Counter()
     for seed in range(first, min(first + TOGETHER, FIRST_SEED + SEEDS)):
-        script = Generator(seed).script()
+        script = replace(Generator(seed).script(), distributions=distributions)
         ended, _ = run(ports, script)
         if isinstance(ended, Differs):
             script, told, differs = shortened(ports, script)

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of
+from kit.distributing import Distributor, exceptions
 from kit.frontend import Frontend
 from kit.sqlfile import ask, brief, compare, differences, statements
 from kit.steady import settled, undisturbed
@@ -14,13 +15,17 @@ from phantomdb.client.processes import Cluster, NodeProcess
 HERE = Path(__file__).parent
 FILES = sorted(path.name for path in HERE.glob("*.sql"))
 DIFFERENCES = HERE / "differences.toml"
+UNDISTRIBUTED = HERE / "undistributed.toml"
 _TABLE = re.compile(r'\bCREATE TABLE (?:IF NOT EXISTS )?("[^"]+"|[\w.]+)', re.IGNORECASE)
 
 
-def run_file(name: str, protocol: str, wanted: Frontend, found: Frontend) -> None:
+def run_file(
+    name: str, protocol: str, wanted: Frontend, found: Frontend, *, is_distributed: bool = False
+) -> None:
     """Run a file on both; fails with all that differs."""
     path = HERE / name
     meant = differences(DIFFERENCES)
+    distributor = Distributor(found, exceptions(UNDISTRIBUTED).get(name, {}))
     wrong = []
     tables: set[str] = set()
     try:
@@ -31,6 +36,8 @@ def run_file(name: str, protocol: str, wanted: Frontend, found: Frontend) -> Non
             if ours.sqlstate != theirs.sqlstate:  # Read-only transactions have one of its codes.
                 undisturbed(ours)
             differs = compare(theirs, ours, sql)
+            if is_distributed and not ours.errors:
+                wrong += [f"{name}:{statement.line}: {it}" for it in distributor.after(sql)]
             if sql in meant:
                 answer = meant[sql]["answer"]
                 if protocol == "simple" and brief(ours) != answer:
@@ -72,6 +79,34 @@ def test_a_follower_has_postgresqls_answer(oracle: int, follower: NodeProcess, n
 
     # From its beginning: what a statement left in doubt is in the way of the next.
     settled(run)
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_distributed_tables_have_postgresqls_answer(
+    oracle: int, sharding_node: NodeProcess, name: str
+) -> None:
+    with Frontend.connect(oracle) as wanted, Frontend.connect(sharding_node.pg.port) as found:
+        run_file(name, "simple", wanted, found, is_distributed=True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", FILES)
+def test_distributed_tables_on_three_nodes_have_postgresqls_answer(
+    oracle: int, sharding_cluster: Cluster, name: str
+) -> None:
+    leader = leader_of(sharding_cluster, ROWS_GROUP)
+    port = next(node for node in sharding_cluster.nodes if node is not leader).pg.port
+
+    def run() -> None:
+        with Frontend.connect(oracle) as wanted, Frontend.connect(port) as found:
+            run_file(name, "simple", wanted, found, is_distributed=True)
+
+    settled(run)
+
+
+def test_every_undistributed_table_is_of_a_file() -> None:
+    for name, tables in exceptions(UNDISTRIBUTED).items():
+        assert tables.keys() <= set(_TABLE.findall((HERE / name).read_text())), name
 
 
 def test_every_difference_is_of_a_statement() -> None:

@@ -18,6 +18,7 @@ SETUP = (
     "CREATE TABLE pair (k int PRIMARY KEY, v int NOT NULL)",
     "INSERT INTO pair VALUES (1, 10), (2, 20), (3, 30)",
 )
+DISTRIBUTED = (*SETUP, "SELECT create_distributed_table('pair', 'k', shard_count => 4)")
 LAST = "SELECT * FROM pair ORDER BY k"
 
 SCRIPTS = {
@@ -496,11 +497,11 @@ SCRIPTS = {
 class Sessions:
     """Two sessions of a server."""
 
-    def __init__(self, port: int, stack: ExitStack) -> None:
+    def __init__(self, port: int, stack: ExitStack, schema: tuple[str, ...] = SETUP) -> None:
         self._watched = interleaving.Sessions(port, "simple", stack)
         self._by_name = self._watched.by_name
-        for sql in SETUP:
-            self._by_name["a"].query(sql)
+        for sql in schema:
+            assert not self._by_name["a"].query(sql).errors
         stack.callback(self._by_name["a"].query, "DROP TABLE IF EXISTS child, pair")
 
     def run(self, line: str) -> Answer:
@@ -515,15 +516,21 @@ class Sessions:
 
 
 @pytest.fixture
-def port(node: NodeProcess) -> int:
+def port(request: pytest.FixtureRequest, schema: tuple[str, ...]) -> int:
     """Give the listener of a node."""
-    return node.pg.port
+    return request.getfixturevalue("node" if schema is SETUP else "sharding_node").pg.port
+
+
+@pytest.fixture(params=[SETUP, DISTRIBUTED], ids=["local", "distributed"])
+def schema(request: pytest.FixtureRequest) -> tuple[str, ...]:
+    """Give the statements that make the table in PhantomDB."""
+    return request.param
 
 
 @pytest.mark.parametrize("script", SCRIPTS.values(), ids=SCRIPTS.keys())
-def test_two_sessions_see_what_postgresqls_do(oracle: int, port: int, script: str) -> None:
+def test_two_sessions_see_what_postgresqls_do(oracle, port, schema, script):
     with ExitStack() as stack:
-        wanted, found = Sessions(oracle, stack), Sessions(port, stack)
+        wanted, found = Sessions(oracle, stack), Sessions(port, stack, schema)
         lines = [line.strip() for line in script.strip().splitlines()]
         for line in [*lines, f"a {LAST}"]:
             theirs, ours = wanted.run(line), found.run(line)
@@ -534,9 +541,9 @@ def test_two_sessions_see_what_postgresqls_do(oracle: int, port: int, script: st
 @pytest.mark.parametrize(
     ("level", "ends"), [("REPEATABLE READ", ["", ""]), ("SERIALIZABLE", ["", "40001"])]
 )
-def test_only_serializable_keeps_write_skew_out(port: int, level: str, ends: list[str]) -> None:
+def test_only_serializable_keeps_write_skew_out(port, schema, level, ends):
     with ExitStack() as stack:
-        sessions = Sessions(port, stack)
+        sessions = Sessions(port, stack, schema)
         for session in "ab":
             sessions.run(f"{session} BEGIN ISOLATION LEVEL {level}")
             assert sessions.run(f"{session} SELECT sum(v) FROM pair").values() == [("60",)]
@@ -546,9 +553,9 @@ def test_only_serializable_keeps_write_skew_out(port: int, level: str, ends: lis
         assert [sessions.run(f"{session} COMMIT").sqlstate for session in "ab"] == ends
 
 
-def test_of_two_that_wait_for_each_other_one_is_ended(port: int) -> None:
+def test_of_two_that_wait_for_each_other_one_is_ended(port, schema):
     with ExitStack() as stack:
-        sessions = Sessions(port, stack)
+        sessions = Sessions(port, stack, schema)
         for session, key in ("a", 1), ("b", 2):
             sessions.run(f"{session} BEGIN")
             sessions.run(f"{session} UPDATE pair SET v = 0 WHERE k = {key}")
@@ -559,10 +566,10 @@ def test_of_two_that_wait_for_each_other_one_is_ended(port: int) -> None:
             sessions.run(f"{session} ROLLBACK")
 
 
-def test_a_key_that_is_used_anew_hides_the_row_of_the_snapshot(port: int) -> None:
+def test_a_key_that_is_used_anew_hides_the_row_of_the_snapshot(port, schema):
     """PostgreSQL shows both rows, and has 40001 for who changes them."""
     with ExitStack() as stack:
-        sessions = Sessions(port, stack)
+        sessions = Sessions(port, stack, schema)
         sessions.run("a BEGIN ISOLATION LEVEL REPEATABLE READ")
         sessions.run("a SELECT count(*) FROM pair")
         sessions.run("b DELETE FROM pair WHERE k = 1")
