@@ -174,7 +174,8 @@ def test_a_parent_cannot_go_while_another_shard_gets_its_child(sessions):
 
 
 def test_an_idempotency_key_commits_with_the_shards(sessions, apart):
-    text = f"BEGIN; SET LOCAL phantom.idempotency_key = 'transfer-1'; {add(apart[0], -1)}; {add(apart[1], 1)}"
+    key = "SET LOCAL phantom.idempotency_key = 'transfer-1'"
+    text = f"BEGIN; {key}; {add(apart[0], -1)}; {add(apart[1], 1)}"
     a, b, _ = sessions
     a.execute(f"{text}; COMMIT")
     assert result(b, text) == "PH010"

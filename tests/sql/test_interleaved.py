@@ -12,8 +12,6 @@ from kit import interleaving
 from kit.frontend import Answer, query
 from kit.sqlfile import compare
 
-from phantomdb.client.processes import NodeProcess
-
 SETUP = (
     "CREATE TABLE pair (k int PRIMARY KEY, v int NOT NULL)",
     "INSERT INTO pair VALUES (1, 10), (2, 20), (3, 30)",

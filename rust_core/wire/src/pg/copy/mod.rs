@@ -26,9 +26,12 @@ use super::message::{Outcome, Piece, Request};
 use super::session::PgSession;
 use reader::Reader;
 
-/// Rows that one INSERT has at most; and its parameters, which the protocol counts in 16 bits.
+/// The rows of one INSERT at the start of a COPY.
 const ROWS_MAX: usize = 500;
-const PARAMETERS_MAX: usize = 30_000;
+/// Once this many rows are copied, an INSERT takes as many. Each costs a round of consensus in every shard.
+const LONG_ROWS: usize = 8_000;
+/// The parameters of one INSERT, which the protocol counts in 16 bits.
+const PARAMETERS_MAX: usize = 60_000;
 /// Rows whose values are of so many bytes are inserted though they are few.
 const BYTES_MAX: usize = 1 << 20;
 /// Characters of a bad value that its error shows.
@@ -105,7 +108,8 @@ impl Incoming {
 
     fn is_full(&self) -> bool {
         let columns = columns_of(&self.copy).len().max(1);
-        self.rows() >= ROWS_MAX.min(PARAMETERS_MAX / columns).max(1) || self.bytes >= BYTES_MAX
+        let rows_max = if self.inserted.1 < LONG_ROWS as u64 { ROWS_MAX } else { LONG_ROWS };
+        self.rows() >= rows_max.min(PARAMETERS_MAX / columns).max(1) || self.bytes >= BYTES_MAX
     }
 }
 
