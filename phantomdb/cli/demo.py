@@ -66,9 +66,10 @@ def demo(
 ) -> None:
     """Start a local cluster, load real data, query it, break it, and check that nothing is lost.
 
-    Answers are compared with SQLite's on the same rows. With kill-leader, the leader gets SIGKILL
-    during writes, and every acknowledged row is then checked on all nodes. With failover, the
-    primary is killed, switched over and stopped, behind HAProxy if that is installed.
+    The flights are distributed over 32 shards, and answers are compared with SQLite's on the same
+    rows. With kill-leader, a leader gets SIGKILL during transfers across shards, and every sum and
+    every acknowledged transfer is checked. With failover, the primary is killed, switched over and
+    stopped, behind HAProxy if that is installed.
 
     The workload orders always kills a saga worker and, with three nodes, the leader.
 

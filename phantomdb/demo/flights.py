@@ -44,6 +44,8 @@ class Table:
     rows: int
     columns: tuple[tuple[str, str], ...]
     primary_key: tuple[str, ...]
+    #: `None` for a table that is small enough to be a reference table.
+    distribution_column: str | None = None
 
     def create(self) -> str:
         """Return the CREATE TABLE statement."""
@@ -52,6 +54,12 @@ class Table:
             f"{name} {type_}{' NOT NULL' if name in key else ''}" for name, type_ in self.columns
         ]
         return f"CREATE TABLE {self.name} ({', '.join(columns)}, {self.key_clause()})"
+
+    def distribute(self) -> str:
+        """Return the call that makes it a distributed or a reference table."""
+        if self.distribution_column is None:
+            return f"SELECT create_reference_table('{self.name}')"
+        return f"SELECT create_distributed_table('{self.name}', '{self.distribution_column}')"
 
     def key_clause(self) -> str:
         """Return the primary key as a clause."""
@@ -92,6 +100,7 @@ FLIGHTS = Table(
         "hour int2, minute int2, time_hour timestamptz"
     ),
     ("time_hour", "carrier", "flight"),
+    distribution_column="flight",
 )
 #: Local time is no key: on 2013-11-03 the hour from 1 to 2 came twice at each airport.
 WEATHER = Table(

@@ -1,4 +1,4 @@
-"""Loads the tables with INSERTs of 1,000 rows, through each node in turn.
+"""Distributes the tables, and loads them by INSERTs of 1,000 rows through each node in turn.
 
 Each batch goes to the oracle first, which detects duplicate keys in the data. An INSERT is retried
 after a temporary error or an unknown outcome. It is atomic, so a duplicate key on the retry means
@@ -66,6 +66,7 @@ class Loader:
         with connect(self._cluster.nodes[0].pg) as first:
             try:
                 first.execute(table.create())
+                first.execute(table.distribute())
             except psycopg.Error as error:
                 raise LoadFailed(f"CREATE TABLE {table.name}: {explain(error)}") from error
         watch = self._cluster.watch

@@ -1,4 +1,4 @@
-"""The demo from beginning to end: start, load, ask, trouble, verdict."""
+"""The demo from beginning to end: start, load, show the shards, ask, trouble, verdict."""
 
 import shutil
 import tempfile
@@ -12,7 +12,7 @@ import psycopg
 from phantomdb.base.errors import InUse, PhantomError
 from phantomdb.base.world import Clock, Random
 from phantomdb.client.processes import Cluster
-from phantomdb.demo import bank, flights, trouble
+from phantomdb.demo import bank, flights, shards, trouble
 from phantomdb.demo.check import Check, Checks
 from phantomdb.demo.load import Loader, compare_counts
 from phantomdb.demo.oracle import Oracle, differences
@@ -100,10 +100,12 @@ class Demo:
         oracle = Oracle()
         output.heading("Load: what left New York's airports in 2013")
         Loader(cluster, output, self._clock).load(folder, oracle, checks, rows_max=plan.rows_max)
+        output.heading("Shards")
+        shards.show(cluster, checks, self._clock)
         output.heading("Questions, with SQLite's answers beside")
         self._ask(cluster, oracle)
         if plan.has_trouble:
-            output.heading("Trouble: kill -9 of the leader, in the middle of writes")
+            output.heading("Trouble: kill -9 of a leader, during transfers across shards")
             trouble.kill_leader(cluster, output, checks, self._clock)
             wanted = [oracle.count(table) for table in flights.TABLES]
             name = "every node still counts all rows"

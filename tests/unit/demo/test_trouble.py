@@ -116,7 +116,9 @@ class TestTheWriter:
     ) -> tuple[Writes, Writer]:
         clock = ManualClock()
         monkeypatch.setattr(trouble, "connect", script.open)
-        writer = Writer(cast("NodeProcess", Node()), Watch(clock), clock)
+        writer = Writer(
+            cast("NodeProcess", Node()), lambda db, n: db.execute("", [n]), Watch(clock), clock
+        )
         writer.write_until(acknowledged)
         return writer.writes, writer
 

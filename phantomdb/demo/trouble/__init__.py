@@ -1,16 +1,19 @@
-"""The kill-leader demo: the rows' leader gets SIGKILL during writes.
+"""The kill-leader demo: a node gets SIGKILL during transfers across shards.
 
-One writer inserts numbered rows through a surviving node. It never repeats a number, so each is
-acknowledged, refused or unknown. Afterwards:
+The victim leads the catalog's group and a third of the shards. One writer books numbered transfers
+through a surviving node, while an auditor sums all balances through the other. The writer never
+repeats a number, so each is acknowledged, refused or unknown. Then:
 
-- acknowledged rows must exist and refused ones must not, while unknown ones may;
-- the killed node must catch up after its restart;
-- every node must show the same rows.
+- every sum that the auditor read must be the opening total;
+- acknowledged transfers must exist and refused ones must not, while unknown ones may;
+- every balance must follow from the transfers that exist;
+- the killed node must catch up after its restart, and all nodes must show the same transfers.
 
 The gap is the longest time between two acknowledgements: the outage that the writer saw.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from itertools import pairwise
 
@@ -24,11 +27,12 @@ from phantomdb.demo.check import Checks
 from phantomdb.demo.load import Watch
 from phantomdb.demo.output import Output
 from phantomdb.demo.sessions import Connection, Outcome, connect, explain, outcome
+from phantomdb.demo.trouble import transfers
 
-#: The group that holds the rows of all tables.
+#: The group that holds the catalog, and the rows of local and reference tables.
 ROWS_GROUP = 2
-#: Acknowledged writes before the kill, and after it.
-WRITES = 500
+#: Acknowledged transfers before the kill, and after it.
+WRITES = 100
 #: How long the cluster may take to acknowledge again; then the demo gives up on it.
 RECOVER_S = 60.0
 #: How long the killed node may take to catch up.
@@ -37,10 +41,6 @@ CATCH_UP_S = 60.0
 AGAIN_S = 0.02
 #: The timeout of a request to the admin API.
 LOOK_S = 2.0
-
-_CREATE = "CREATE TABLE demo_writes (n int8 PRIMARY KEY, sent timestamptz NOT NULL)"
-_WRITE = "INSERT INTO demo_writes VALUES ($1, now())"
-_READ = "SELECT n FROM demo_writes ORDER BY n"
 
 
 class NoRecovery(PhantomError):
@@ -81,10 +81,17 @@ class Writes:
 
 
 class Writer:
-    """Inserts numbered rows through one node."""
+    """Runs numbered writes through one node."""
 
-    def __init__(self, node: NodeProcess, watch: Watch, clock: Clock) -> None:
+    def __init__(
+        self,
+        node: NodeProcess,
+        write: Callable[[Connection, int], None],
+        watch: Watch,
+        clock: Clock,
+    ) -> None:
         self.node = node
+        self._write = write
         self._watch = watch
         self.writes = Writes()
         self._clock = clock
@@ -118,7 +125,7 @@ class Writer:
             return False
         number = writes.count + 1
         try:
-            self._connection.execute(_WRITE, [number])
+            self._write(self._connection, number)
         except psycopg.Error as error:
             writes.errors.append(explain(error))
             is_unknown = outcome(error, self._connection) is Outcome.UNKNOWN
@@ -133,39 +140,45 @@ class Writer:
 
 
 def kill_leader(cluster: Cluster, output: Output, checks: Checks, clock: Clock) -> None:
-    """Kill the leader of the rows' group under a writer, and check everything after."""
+    """Kill a leader during transfers across shards, and check every sum and every balance."""
     with connect(cluster.nodes[0].pg) as connection:
-        connection.execute(_CREATE)
+        transfers.open_accounts(connection)
     leader = _leader(cluster, clock)
-    others = [node for node in cluster.nodes if node is not leader]
-    writer = Writer(others[0], cluster.watch, clock)
-    try:
+    teller, auditor = others = [node for node in cluster.nodes if node is not leader]
+    writer = Writer(teller, transfers.book, cluster.watch, clock)
+    output.say(
+        f"{teller.name} books transfers between {transfers.ACCOUNTS} accounts, "
+        f"while {auditor.name} sums the balances."
+    )
+    with closing(writer), transfers.auditing(auditor) as sums:
         writer.write_until(WRITES)
-        output.say(f"{writer.node.name} takes {WRITES} writes; {leader.name} leads their group.")
-        output.say(f"kill -9 {leader.pid} ({leader.name}), in the middle of a write.")
+        output.say(f"kill -9 {leader.pid} ({leader.name}), in the middle of a transfer.")
         leader.kill_soon()
         writer.write_until(2 * WRITES)
         leader.kill()
-    finally:
-        writer.close()
     _tell(writer.writes, output)
+    checks.add(
+        f"every sum was {transfers.TOTAL:,}",
+        holds=set(sums) == {transfers.TOTAL},
+        detail=", ".join(f"{times:,} x {total:,}" for total, times in sums.most_common(5)),
+    )
     for node in others:
-        _check_rows(node, writer.writes, checks, when=f"while {leader.name} is down")
+        _check_books(node, writer.writes, checks, when=f"while {leader.name} is down")
     _restart(cluster, leader, output, checks, clock)
     when = f"with {leader.name} back"
-    rows = {
-        node.name: _check_rows(node, writer.writes, checks, when=when) for node in cluster.nodes
+    booked = {
+        node.name: _check_books(node, writer.writes, checks, when=when) for node in cluster.nodes
     }
-    counts = ", ".join(f"{name} {len(read)}" for name, read in rows.items())
-    same = all(read == rows[leader.name] for read in rows.values())
-    checks.add("all nodes show the same rows", holds=same, detail=counts)
+    counts = ", ".join(f"{name} {len(numbers)}" for name, numbers in booked.items())
+    same = all(numbers == booked[leader.name] for numbers in booked.values())
+    checks.add("all nodes show the same transfers", holds=same, detail=counts)
 
 
 def _tell(writes: Writes, output: Output) -> None:
     times = writes.acknowledged_at_ns[:WRITES]
     mean_ms = (times[-1] - times[0]) / (len(times) - 1) / 1e6
     output.table(
-        ("writes", "acknowledged", "refused", "unknown", "mean gap ms", "longest gap ms"),
+        ("transfers", "acknowledged", "refused", "unknown", "mean gap ms", "longest gap ms"),
         [
             (
                 writes.count,
@@ -182,7 +195,7 @@ def _tell(writes: Writes, output: Output) -> None:
 
 
 def _leader(cluster: Cluster, clock: Clock) -> NodeProcess:
-    """Return the node that leads the rows' group; waits for one."""
+    """Return the node that leads the catalog's group; waits for one."""
     first = cluster.nodes[0]
     deadline = Deadline(clock, RECOVER_S)
     while deadline.left_s:
@@ -213,10 +226,16 @@ def _restart(
     checks.add(f"{node.name} catches up", holds=lag == 0, detail=detail)
 
 
-def _check_rows(node: NodeProcess, writes: Writes, checks: Checks, *, when: str) -> list[int]:
+def _check_books(node: NodeProcess, writes: Writes, checks: Checks, *, when: str) -> list[int]:
+    """Check a node's transfers and balances, and return the numbers of the transfers."""
     with connect(node.pg) as connection:
-        there = [number for (number,) in connection.execute(_READ)]
-    wrong = writes.wrong(there)
-    detail = "; ".join(wrong) or f"{len(writes.acknowledged):,}"
-    checks.add(f"{node.name} has every acknowledged row, {when}", holds=not wrong, detail=detail)
-    return there
+        numbers, balances = transfers.read(connection)
+    wrong = writes.wrong(numbers)
+    expected = transfers.balances_after(numbers)
+    if differing := [it for it in expected if balances.get(it) != expected[it]]:
+        wrong.append(f"{len(differing)} balances are wrong, the first is account {differing[0]}")
+    detail = "; ".join(wrong) or f"{len(writes.acknowledged):,} transfers"
+    checks.add(
+        f"{node.name} has every transfer and balance, {when}", holds=not wrong, detail=detail
+    )
+    return numbers
