@@ -12,6 +12,7 @@ import pytest
 from _pytest.runner import runtestprotocol
 from kit.cluster import running_cluster, terms
 from kit.servers import has_postgres, postgres
+from kit.spread import start_shard_groups
 
 from phantomdb.client import processes
 from phantomdb.client.processes import Cluster, NodeProcess
@@ -79,6 +80,7 @@ def sharding_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProc
 def sharding_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Run three nodes for tests that distribute tables."""
     with running_cluster(tmp_path_factory.mktemp("three-sharded"), nodes=3) as cluster:
+        start_shard_groups(cluster, 32)
         yield cluster
 
 

@@ -1,9 +1,8 @@
 """Acceptance: connections, rows, transactions and errors through psycopg, on three nodes.
 
-The names of classes and functions are fixed, for people select them. There are no distributed
-tables yet: what is about shards is asked here of ordinary tables, which every node has whole, and
-what needs vectors or a spread of rows is absent. So is a login that is closed for being slow, which
-takes a minute. Times are recorded as properties of their tests, and never asserted.
+The names of classes and functions are fixed, for people select them. The tables are distributed.
+Tests that need vectors are absent. So is a login that is closed for being slow, which takes a
+minute. Times are recorded as properties of their tests, and never asserted.
 """
 
 import gc
@@ -11,6 +10,7 @@ import os
 import socket
 import statistics
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -25,6 +25,7 @@ from kit.cluster import ROWS_GROUP, WAIT_S, leader_of, running_cluster, session,
 from kit.databases import Connection, Database, fresh_database
 from kit.frontend import Frontend, startup
 from kit.gauges import metric
+from kit.spread import distribute, rows_by_shard, shard_of, wait_spread
 from kit.steady import settled
 from psycopg import errors
 from psycopg.types.json import Jsonb
@@ -34,6 +35,7 @@ from phantomdb.client.processes import Cluster, NodeProcess
 
 Record = Callable[[str, object], None]
 
+DISTRIBUTE = "SELECT create_distributed_table('items', 'k')"
 INSERT = "INSERT INTO items VALUES (%s, %s)"
 FILL = "INSERT INTO items SELECT k, k * k FROM generate_series(0, 999) k"
 INCREMENT = "UPDATE items SET v = v + 1 WHERE k = %s"
@@ -44,13 +46,21 @@ ALREADY_COMMITTED = "PH010"
 
 
 @pytest.fixture
+def shared_cluster(sharding_cluster: Cluster) -> Cluster:
+    """Make `steady_cluster` the cluster that has shards."""
+    return sharding_cluster
+
+
+@pytest.fixture
 def gateways(steady_cluster: Cluster) -> Iterator[list[Database]]:
-    """Give a fresh database with an empty table through each node, the leader last."""
-    leader = leader_of(steady_cluster, ROWS_GROUP)
-    nodes = sorted(steady_cluster.nodes, key=lambda node: node is leader)
-    with fresh_database(leader.pg.port) as made:
+    """Give a fresh database with an empty distributed table through each node."""
+    nodes = steady_cluster.nodes
+    with fresh_database(nodes[0].pg.port) as made:
         with made.connect() as db:
             db.execute("CREATE TABLE items (k int PRIMARY KEY, v int)")
+            db.execute(DISTRIBUTE)
+            # Tests of transactions rely on this.
+            assert shard_of(db, "items", 1) != shard_of(db, "items", 2)
         yield [Database(node.pg.port, made.name) for node in nodes]
 
 
@@ -170,6 +180,7 @@ class TestDataDistribution:
         first, second, third = sessions
         columns = ", ".join(f"c{at} {name}" for at, name in enumerate(values))
         first.execute(f"CREATE TABLE typed ({columns}, PRIMARY KEY (c0))")
+        first.execute("SELECT create_distributed_table('typed', 'c0')")
         row = tuple(values.values())
         insert = f"INSERT INTO typed VALUES ({', '.join(['%s'] * len(row))}) RETURNING *"
         assert first.execute(insert, (*row[:-1], Jsonb(row[-1]))).fetchall() == [row]
@@ -192,6 +203,7 @@ class TestDataDistribution:
         record_property("copy_s", time.monotonic() - began)
         for db in sessions:
             assert db.execute(TOTALS).fetchone() == (2_000, sum(range(2_000)))
+        assert len(rows_by_shard(sessions[0], "items", "k")) == 32
 
     def test_cross_namespace_isolation(
         self, gateways: list[Database], sessions: list[Connection]
@@ -203,6 +215,7 @@ class TestDataDistribution:
                 db.execute(f"CREATE SCHEMA {schema}")
                 db.execute(f"SET search_path = {schema}")
                 db.execute("CREATE TABLE items (k int PRIMARY KEY, v int)")
+                db.execute(DISTRIBUTE)
                 db.execute(INSERT, (k, 0))
             for k, (db, schema) in enumerate(places):
                 db.execute(f"SET search_path = {schema}")
@@ -216,6 +229,19 @@ class TestDataDistribution:
             assert here.execute("SELECT k FROM north.items").fetchall() == [(0,)]
             with pytest.raises(errors.InsufficientPrivilege):
                 here.execute("SELECT k FROM south.items")
+
+    def test_rows_reach_all_nodes(
+        self, steady_cluster: Cluster, sessions: list[Connection]
+    ) -> None:
+        db = sessions[0]
+        db.execute("INSERT INTO items SELECT k, 0 FROM generate_series(1, 10000) k")
+        wait_spread(steady_cluster)
+        leaders = dict(db.execute("SELECT shardid, leader FROM phantom_shards").fetchall())
+        led: Counter[str] = Counter()
+        for shard, rows in rows_by_shard(db, "items", "k").items():
+            led[leaders[shard]] += rows
+        assert led.total() == 10_000
+        assert all(2_000 <= led[node.name] <= 4_700 for node in steady_cluster.nodes), led
 
 
 class TestTransactionManagement:
@@ -345,6 +371,7 @@ class TestErrorHandling:
             gateway, *others = cluster.nodes
             with closing(session(gateway)) as db:
                 settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS sent (attempt text)"))
+                distribute(db, "sent", "attempt", shards=3)
                 settled(lambda: write(db, "first"))
                 # Without a majority no answer can come before the kill.
                 for node in others:

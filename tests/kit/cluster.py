@@ -27,7 +27,7 @@ from phantomdb.client.processes import (
 from phantomdb.demo.sessions import Connection, connect
 from phantomdb.node.world import RealWorld
 
-#: The group of the catalog, and the one that holds the rows of all tables.
+#: The group of the catalog, and the one that holds the rows of local tables.
 SYSTEM_GROUP, ROWS_GROUP = 1, 2
 #: How long a cluster may take to become what a test waits for.
 WAIT_S = 45.0
@@ -136,8 +136,9 @@ def wait_caught_up(cluster: Cluster, node: NodeProcess, *, seconds: float = WAIT
 
 
 def terms(cluster: Cluster) -> list[int]:
-    """Return the term of each group, once it has a leader."""
-    return [
-        view.ask(leader_of(cluster, group).admin, WAIT_S).group(group).term
-        for group in (SYSTEM_GROUP, ROWS_GROUP)
-    ]
+    """Return the term of each group, once the first two have leaders."""
+    system, rows = (
+        view.ask(leader_of(cluster, group).admin, WAIT_S) for group in (SYSTEM_GROUP, ROWS_GROUP)
+    )
+    others = [group.term for group in rows.groups if group.id != SYSTEM_GROUP]
+    return [system.group(SYSTEM_GROUP).term, *others]

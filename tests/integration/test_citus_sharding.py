@@ -1,0 +1,323 @@
+"""Acceptance: distributed and reference tables through Citus's functions, on three nodes.
+
+The names of classes and functions are fixed, for people select them. Tests that need vectors or
+moves of shards are absent, and no test looks at EXPLAIN. Times are recorded as properties of their
+tests, and never asserted.
+"""
+
+import random
+import time
+from collections import Counter, defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+
+import pytest
+from kit.bank import Books, Tellers, audit, open_bank, wait_resolved
+from kit.cluster import running_cluster, wait_until
+from kit.databases import Database, fresh_database
+from kit.gauges import metric
+from kit.spread import rows_by_shard, shard_of, wait_spread
+from psycopg import errors
+
+SCHEMA = """
+    CREATE EXTENSION IF NOT EXISTS citus;
+    CREATE TABLE kinds (kind int PRIMARY KEY, label text);
+    CREATE TABLE tenants (namespace text PRIMARY KEY, plan int);
+    CREATE TABLE entries (
+        namespace text, id int, kind int, amount int CHECK (amount >= 0), body text,
+        PRIMARY KEY (namespace, id)
+    );
+    SELECT create_reference_table('kinds');
+    SELECT create_distributed_table('tenants', 'namespace');
+    SELECT create_distributed_table('entries', 'namespace', colocate_with => 'tenants');
+"""
+#: Enough namespaces to reach all 32 shards.
+PLANS = {f"tenant-{number}": number % 4 for number in range(200)}
+LABELS = {0: "note", 1: "task", 2: "event", 3: "unused"}
+#: Namespace, id, kind and amount.
+ENTRIES = [
+    (namespace, id_, (at + id_) % 3, 100 + at * id_)
+    for at, namespace in enumerate(PLANS)
+    for id_ in range(3)
+]
+INSERT = "INSERT INTO entries (namespace, id, kind, amount) VALUES "
+ALL = "SELECT namespace, id, kind, amount FROM entries"
+MOVE = "UPDATE entries SET amount = amount + %s WHERE namespace = %s AND id = %s"
+
+
+@pytest.fixture
+def shared_cluster(sharding_cluster):
+    """Make `steady_cluster` the cluster that has shards."""
+    return sharding_cluster
+
+
+@pytest.fixture
+def sessions(steady_cluster):
+    """Give a session on each node, in a fresh database with the empty tables."""
+    with fresh_database(steady_cluster.nodes[0].pg.port) as made, ExitStack() as stack:
+        gateways = [Database(node.pg.port, made.name) for node in steady_cluster.nodes]
+        opened = [stack.enter_context(closing(gateway.connect())) for gateway in gateways]
+        opened[0].execute(SCHEMA)
+        yield opened
+
+
+@pytest.fixture
+def db(sessions):
+    return sessions[0]
+
+
+@pytest.fixture
+def filled(db):
+    insert(db, "INSERT INTO kinds VALUES ", LABELS.items())
+    insert(db, "INSERT INTO tenants VALUES ", PLANS.items())
+    insert(db, INSERT, ENTRIES)
+
+
+def insert(db, head, values):
+    """Insert all rows with one statement."""
+    return db.execute(head + ", ".join(map(repr, values)))
+
+
+def rows(db, sql, *values):
+    return sorted(db.execute(sql, values or None).fetchall())
+
+
+def sums(pairs):
+    """Sum amounts by their keys, as GROUP BY would."""
+    totals = Counter()
+    for key, amount in pairs:
+        totals[key] += amount
+    return sorted(totals.items())
+
+
+def addresses(cluster):
+    return sorted((node.pg.host, node.pg.port) for node in cluster.nodes)
+
+
+def commits_across_shards(node):
+    return metric(node, 'phantomdb_commits_total{path="several_groups"}')
+
+
+class TestCitusClusterSetup:
+    def test_citus_extension_enabled(self, sessions):
+        for db in sessions:
+            db.execute("CREATE EXTENSION IF NOT EXISTS citus")
+            assert rows(db, "SELECT count(*) FROM pg_extension WHERE extname = 'citus'") == [(1,)]
+            [(version,)] = rows(db, "SELECT citus_version()")
+            assert version.startswith("Citus ")
+
+    def test_worker_nodes_active(self, steady_cluster, sessions):
+        workers = "SELECT node_name, node_port FROM citus_get_active_worker_nodes()"
+        health = "SELECT result FROM citus_check_cluster_node_health()"
+        for node, db in zip(steady_cluster.nodes, sessions, strict=True):
+            assert rows(db, workers) == addresses(steady_cluster)
+            wait_until(
+                node,
+                "all nodes reach each other",
+                lambda db=db: db.execute(health).fetchall() == [(True,)] * 9,
+            )
+
+    def test_distributed_tables_exist(self, sessions):
+        listed = """SELECT table_name::text, distribution_column, shard_count, colocation_id
+                    FROM citus_tables WHERE citus_table_type = 'distributed'"""
+        [(colocation,)] = rows(
+            sessions[0],
+            "SELECT DISTINCT colocationid FROM pg_dist_partition WHERE partmethod = 'h'",
+        )
+        for db in sessions:
+            assert rows(db, listed) == [
+                ("entries", "namespace", 32, colocation),
+                ("tenants", "namespace", 32, colocation),
+            ]
+
+    def test_reference_tables_exist(self, steady_cluster, db):
+        listed = """SELECT table_name::text, shard_count FROM citus_tables
+                    WHERE citus_table_type = 'reference'"""
+        assert rows(db, listed) == [("kinds", 1)]
+        copies = "SELECT nodename, nodeport FROM citus_shards WHERE table_name = 'kinds'::regclass"
+        assert rows(db, copies) == addresses(steady_cluster)
+
+
+class TestShardDistribution:
+    def test_shard_count_per_table(self, db):
+        db.execute("CREATE TABLE small (k int PRIMARY KEY)")
+        db.execute("SELECT create_distributed_table('small', 'k', shard_count => 8)")
+        counts = "SELECT logicalrelid::text, count(*) FROM pg_dist_shard GROUP BY 1"
+        assert dict(rows(db, counts)) == {"entries": 32, "tenants": 32, "small": 8, "kinds": 1}
+        replicas = "SELECT count(*), count(DISTINCT nodeport) FROM citus_shards GROUP BY shardid"
+        assert rows(db, replicas) == [(3, 3)] * 73
+
+    def test_data_distribution_by_namespace(self, db):
+        sizes = """SELECT DISTINCT shardid, shard_size FROM citus_shards
+                   WHERE table_name = 'entries'::regclass"""
+        named = set()
+        for namespace in ("north", "south", "east"):
+            fill_namespace(db, namespace, 200)
+            named.add(shard_of(db, "entries", namespace))
+            assert {shard for shard, size in rows(db, sizes) if size > 10_000} == named
+            mine = "SELECT count(*) FROM entries WHERE namespace = %s"
+            assert rows(db, mine, namespace) == [(200,)]
+        assert len(named) > 1
+
+    @pytest.mark.usefixtures("filled")
+    def test_co_location_query_efficiency(self, db, record_property):
+        join = "SELECT plan, sum(amount) FROM tenants JOIN entries USING (namespace)"
+        began = time.monotonic()
+        found = rows(db, f"{join} GROUP BY plan")
+        record_property("join_s", time.monotonic() - began)
+        assert found == sums((PLANS[namespace], amount) for namespace, _, _, amount in ENTRIES)
+        assert rows(db, f"{join} WHERE namespace = %s GROUP BY plan", "tenant-7") == [(3, 321)]
+
+
+class TestDistributedQueries:
+    def test_distributed_insert(self, steady_cluster, sessions):
+        db, other, _ = sessions
+        before = commits_across_shards(steady_cluster.nodes[0])
+        assert insert(db, INSERT, ENTRIES).rowcount == len(ENTRIES)
+        assert commits_across_shards(steady_cluster.nodes[0]) == before + 1
+        assert rows(other, ALL) == sorted(ENTRIES)
+        expected = dict(sums((shard_of(db, "entries", namespace), 3) for namespace in PLANS))
+        assert len(expected) == 32
+        assert rows_by_shard(other, "entries", "namespace") == expected
+
+    @pytest.mark.usefixtures("filled")
+    def test_distributed_aggregation(self, sessions):
+        writer, *readers = sessions
+        expected = sums((kind, amount) for _, _, kind, amount in ENTRIES)
+
+        def transfer():
+            """Move amounts between entries of one kind, which leaves each kind's sum as it is."""
+            draw = random.Random(1)
+            for number in range(40):
+                pair = draw.sample([it for it in ENTRIES if it[2] == number % 3], 2)
+                with writer.transaction():
+                    for change, (namespace, id_, _, _) in zip((-1, 1), pair, strict=True):
+                        writer.execute(MOVE, (change, namespace, id_))
+
+        with ThreadPoolExecutor(1) as thread:
+            transfers, is_last = thread.submit(transfer), False
+            while not is_last:
+                is_last = transfers.done()
+                for db in readers:
+                    assert rows(db, "SELECT kind, sum(amount) FROM entries GROUP BY 1") == expected
+            transfers.result()
+        assert rows(writer, ALL) != sorted(ENTRIES)
+
+
+class TestReferenceTablesForce:
+    def test_reference_table_replication(self, steady_cluster, sessions):
+        written = []
+        for kind, writer in enumerate(sessions):
+            written.append((kind, f"through {kind}"))
+            writer.execute("INSERT INTO kinds VALUES (%s, %s)", written[-1])
+            assert [rows(db, "SELECT * FROM kinds") for db in sessions] == [written] * 3
+        for node, db in zip(steady_cluster.nodes, sessions, strict=True):
+            db.execute("SET phantom.follower_reads = nearest")
+            wait_until(
+                node,
+                f"the replica on {node.name} has all rows",
+                lambda db=db: rows(db, "SELECT * FROM kinds") == written,
+            )
+
+    @pytest.mark.usefixtures("filled")
+    def test_join_distributed_with_reference(self, sessions):
+        inner = "SELECT label, count(*) FROM entries JOIN kinds USING (kind) GROUP BY 1"
+        outer = "SELECT label, count(id) FROM kinds LEFT JOIN entries USING (kind) GROUP BY 1"
+        expected = sums((LABELS[kind], 1) for _, _, kind, _ in ENTRIES)
+        for db in sessions:
+            assert rows(db, inner) == expected
+            assert rows(db, outer) == [*expected, ("unused", 0)]
+
+
+class TestShardRebalancing:
+    def test_shard_placement_info(self, steady_cluster, db):
+        wait_spread(steady_cluster)
+        leaders = dict(rows(db, "SELECT shardid, leader FROM phantom_shards"))
+        port_of_group = dict(rows(db, "SELECT groupid, nodeport FROM pg_dist_node"))
+        listed, placed = defaultdict(list), defaultdict(list)
+        for shard, port in db.execute("SELECT shardid, nodeport FROM citus_shards"):
+            listed[shard].append(port)
+        for shard, group in db.execute("SELECT shardid, groupid FROM pg_dist_placement"):
+            placed[shard].append(port_of_group[group])
+        assert listed == placed
+        assert len(listed) == 65
+        for shard, ports in listed.items():
+            assert sorted(ports) == sorted(node.pg.port for node in steady_cluster.nodes)
+            assert ports[0] == steady_cluster.node(leaders[shard]).pg.port
+
+    def test_shard_sizes(self, db):
+        of_entries = "SELECT shardid FROM pg_dist_shard WHERE logicalrelid = 'entries'::regclass"
+        shards = [shard for (shard,) in rows(db, of_entries)]
+        before = 0
+        for names in ("abc", "defgh"):
+            for namespace in names:
+                fill_namespace(db, namespace, 100)
+            sizes = dict(rows(db, "SELECT shard_id, size FROM citus_shard_sizes()"))
+            total = sum(sizes[shard] for shard in shards)
+            assert total > before + 20_000
+            [(table_size,)] = rows(db, "SELECT citus_table_size('entries')")
+            assert table_size == pytest.approx(total, rel=0.1)
+            before = total
+
+
+class TestDistributedTransactions:
+    @pytest.mark.slow
+    @pytest.mark.destructive
+    @pytest.mark.timeout(300)
+    def test_two_phase_commit(self, tmp_path):
+        books = Books()
+        with running_cluster(tmp_path) as cluster:
+            open_bank(cluster)
+            gateway, *others = random.sample(cluster.nodes, 3)
+            with Tellers(cluster, books):
+                books.wait_for(random.randint(10, 30), through=cluster.nodes)
+                assert commits_across_shards(gateway) > 0
+                gateway.kill()
+                books.wait_for(10, through=others)
+            audit(others, books)
+            gateway.start()
+            gateway.wait_ready()
+            audit(cluster.nodes, books)
+        assert books.sums_read
+
+    @pytest.mark.usefixtures("filled")
+    def test_distributed_transaction_rollback(self, steady_cluster, sessions):
+        db, other, _ = sessions
+        fails_on_one_shard = "UPDATE entries SET amount = (namespace <> 'tenant-7')::int - 1"
+        with pytest.raises(errors.CheckViolation):
+            db.execute(fails_on_one_shard)
+        with pytest.raises(errors.UniqueViolation):
+            insert(db, INSERT, [*((namespace, 9, 0, 0) for namespace in PLANS), ENTRIES[0]])
+        db.execute("BEGIN; DELETE FROM entries WHERE id = 0")
+        with pytest.raises(errors.CheckViolation):
+            db.execute(fails_on_one_shard)
+        assert db.execute("COMMIT").statusmessage == "ROLLBACK"
+        assert rows(other, ALL) == sorted(ENTRIES)
+
+        db.execute("BEGIN; DELETE FROM entries WHERE id = 0; SAVEPOINT kept")
+        db.execute("DELETE FROM entries WHERE id = 1; ROLLBACK TO kept; COMMIT")
+        assert rows(other, ALL) == sorted(it for it in ENTRIES if it[1] != 0)
+        assert other.execute("SELECT FROM entries FOR UPDATE NOWAIT").rowcount == 2 * len(PLANS)
+        wait_resolved(steady_cluster.nodes)
+
+
+class TestCitusPerformance:
+    @pytest.mark.usefixtures("filled")
+    def test_parallel_query_execution(self, db, record_property):
+        aggregate = """SELECT count(*), count(DISTINCT namespace), sum(amount), min(amount),
+                       max(amount) FROM entries"""
+        amounts = [amount for *_, amount in ENTRIES]
+        began = time.monotonic()
+        found = rows(db, aggregate)
+        record_property("aggregate_s", time.monotonic() - began)
+        assert found == [(len(amounts), len(PLANS), sum(amounts), min(amounts), max(amounts))]
+
+
+def fill_namespace(db, namespace, count):
+    """Insert rows of about 130 bytes, and read them, so that this node's replica has them."""
+    db.execute(
+        """INSERT INTO entries SELECT %s, id, 0, 0, md5(id || 'a') || md5(id || 'b') ||
+           md5(id || 'c') || md5(id || 'd') FROM generate_series(1, %s) id""",
+        (namespace, count),
+    )
+    db.execute("SELECT count(*) FROM entries")
