@@ -18,10 +18,11 @@ ROUNDS = 3
 
 @dataclass(frozen=True)
 class Endpoint:
-    """A port, and the processes that serve behind it."""
+    """A port, the processes that serve behind it, and a database there."""
 
     port: int
     pids: list[int]
+    database: str = "postgres"
 
 
 @contextmanager
@@ -53,7 +54,11 @@ def one_endpoint(directory: Path) -> Iterator[Endpoint]:
 def connect(endpoint: Endpoint) -> psycopg.Connection:
     """Open a connection in autocommit."""
     return psycopg.connect(
-        host="127.0.0.1", port=endpoint.port, user="postgres", dbname="postgres", autocommit=True
+        host="127.0.0.1",
+        port=endpoint.port,
+        user="postgres",
+        dbname=endpoint.database,
+        autocommit=True,
     )
 
 
@@ -62,7 +67,7 @@ def measure(
     endpoints: dict[str, Endpoint],
     what: str,
     take: Callable[[Endpoint], tuple[float, float]],
-) -> None:
+) -> dict[str, Cell]:
     """Take each endpoint in turn, round by round, and print its row: rates, and CPU of each."""
     taken: dict[str, list[tuple[float, float]]] = {name: [] for name in endpoints}
 
@@ -78,3 +83,4 @@ def measure(
     benchmark.extra_info.update(figures(PEER, cells))
     print(f"\n{row(what, PEER, cells)}")
     print(f"  spread: {', '.join(f'{name} {cell.spread}' for name, cell in cells.items())}")
+    return cells

@@ -9,6 +9,12 @@ from typing import NamedTuple
 
 WORKLOADS = Path(__file__).parent.parent / "workloads"
 
+#: The four sums of pgbench's tables, which agree if no TPC-B transaction was lost or ran twice.
+SUMS = """
+    SELECT (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(delta) FROM pgbench_history),
+           (SELECT sum(tbalance) FROM pgbench_tellers), (SELECT sum(bbalance) FROM pgbench_branches)
+"""
+
 
 class Ran(NamedTuple):
     """What clients were answered: requests a second, how many, and how long they waited."""
@@ -28,6 +34,7 @@ def pgbench(
     seconds: float = 0,
     each: int = 0,
     with_times: bool = False,
+    database: str = "postgres",
 ) -> Ran:
     """Run a workload for some seconds, or until each client has had so many statements.
 
@@ -36,21 +43,51 @@ def pgbench(
     """
     limit = ("-t", str(each)) if each else ("-T", f"{seconds:.0f}")
     workload = ("-f", str(WORKLOADS / f"{script}.sql"), *limit, "-M", "prepared")
-    return _run(port, *workload, *(["-l"] if with_times else []), clients=clients)
+    return _run(
+        port, *workload, *(["-l"] if with_times else []), clients=clients, database=database
+    )
 
 
-def builtin(port: int, script: str, *, clients: int, seconds: float, protocol: str) -> Ran:
+def builtin(
+    port: int,
+    script: str,
+    *,
+    clients: int,
+    seconds: float,
+    protocol: str,
+    database: str = "postgres",
+) -> Ran:
     """Run one of pgbench's own workloads for some seconds, on the tables of `pgbench -i`."""
-    return _run(port, "-b", script, "-T", f"{seconds:.0f}", "-M", protocol, clients=clients)
+    return _run(
+        port,
+        "-b",
+        script,
+        "-T",
+        f"{seconds:.0f}",
+        "-M",
+        protocol,
+        clients=clients,
+        database=database,
+    )
 
 
-def _run(port: int, *arguments: str, clients: int) -> Ran:
+def initialize(port: int, steps: str, *, scale: int, database: str = "postgres") -> None:
+    """Run some steps of `pgbench -i`, such as "dtp" for the tables and "gv" for their rows."""
+    command = ["pgbench", "-h", "127.0.0.1", "-p", str(port), "-U", "postgres", "-q"]
+    command += ["-i", "-I", steps, "-s", str(scale), database]
+    done = subprocess.run(command, check=False, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+
+
+def _run(port: int, *arguments: str, clients: int, database: str) -> Ran:
     with TemporaryDirectory(prefix="pgbench-") as folder:
         command = [
             *("pgbench", "-h", "127.0.0.1", "-p", str(port), "-U", "postgres", "-n"),
-            *("-c", str(clients), "-j", "1", *arguments, "postgres"),
+            *("-c", str(clients), "-j", "1", *arguments, database),
         ]
-        out = subprocess.run(command, check=True, capture_output=True, text=True, cwd=folder).stdout
+        done = subprocess.run(command, check=False, capture_output=True, text=True, cwd=folder)
+        assert done.returncode == 0, done.stderr
+        out = done.stdout
         # Of each line of a log the third field is the time that the statement took.
         logs = [path.read_text() for path in Path(folder).glob("pgbench_log.*")]
         took_us = [int(line.split()[2]) for log in logs for line in log.splitlines()]

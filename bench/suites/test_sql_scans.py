@@ -6,14 +6,12 @@ of three nodes. Both fsync every commit, both have been asked for each answer be
 same one. The figures are medians of milliseconds, and their ratio to PostgreSQL's.
 """
 
-import csv
-import io
 import random
 import time
 from collections.abc import Iterator
 
-import psycopg
 import pytest
+from kit.copying import copy, rows_of
 from kit.endpoints import PEER, Endpoint, connect, peer_endpoint, three_endpoints
 from kit.table import times_figures, times_row
 from pytest_benchmark.fixture import BenchmarkFixture
@@ -23,8 +21,6 @@ from phantomdb.demo import flights
 ROUNDS = 7
 #: How often the flights are copied in.
 COPIES = 3
-#: Rows that the file's reader gives at a time.
-BATCH_ROWS = 10_000
 
 QUERIES = {
     "count(*)": "SELECT count(*) FROM flights",
@@ -44,26 +40,6 @@ QUERIES = {
     "top 10": "SELECT tailnum, arr_delay FROM flights ORDER BY arr_delay DESC NULLS LAST, tailnum"
     " LIMIT 10",
 }
-
-
-def rows_of(table: flights.Table) -> bytes:
-    """Return a table's rows as CSV without a header."""
-    text = io.StringIO()
-    writer = csv.writer(text)
-    for batch in flights.batches(table, flights.find(), batch_rows=BATCH_ROWS):
-        writer.writerows(batch)
-    return text.getvalue().encode()
-
-
-def copy(db: psycopg.Connection, table: flights.Table, rows: bytes) -> float:
-    """Copy rows in, and return how many seconds it took."""
-    before = time.perf_counter()
-    with db.cursor() as cursor:
-        with cursor.copy(f"COPY {table.name} FROM STDIN (FORMAT csv)") as into:
-            into.write(rows)
-        seconds = time.perf_counter() - before
-        assert cursor.rowcount == table.rows
-    return seconds
 
 
 def compare(benchmark: BenchmarkFixture, what: str, times_ms: dict[str, list[float]]) -> None:

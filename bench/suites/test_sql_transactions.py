@@ -10,22 +10,16 @@ lost or ran twice.
 """
 
 import os
-import subprocess
 from collections.abc import Iterator
 
 import pytest
 from kit.cpu import used_s
 from kit.endpoints import PEER, Endpoint, connect, measure, peer_endpoint, three_endpoints
-from kit.pgbench import builtin
+from kit.pgbench import SUMS, builtin, initialize
 from pytest_benchmark.fixture import BenchmarkFixture
 
 SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 SCALE = 10
-
-SUMS = """
-    SELECT (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(delta) FROM pgbench_history),
-           (SELECT sum(tbalance) FROM pgbench_tellers), (SELECT sum(bbalance) FROM pgbench_branches)
-"""
 
 
 @pytest.fixture(scope="module")
@@ -35,19 +29,7 @@ def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, En
         three_endpoints(tmp_path_factory.mktemp("transactions")) as (leader, follower),
     ):
         for endpoint in (peer, leader):
-            command = [
-                "pgbench",
-                "-h",
-                "127.0.0.1",
-                "-p",
-                str(endpoint.port),
-                "-U",
-                "postgres",
-                "-q",
-            ]
-            subprocess.run(
-                [*command, "-i", "-s", str(SCALE), "postgres"], check=True, capture_output=True
-            )
+            initialize(endpoint.port, "dtgvp", scale=SCALE)
         yield {PEER: peer, "leader": leader, "follower": follower}
 
 

@@ -1,0 +1,213 @@
+"""What distributing a table costs, beside a local table and PostgreSQL 15 in the same run.
+
+One cluster of three has the same tables twice: local in one database, and over 32 shards in
+another. Each test sets up only what it needs, so `-k` runs any of them alone. A target is printed
+as met or missed, and never asserted. Answers are checked outside the timing.
+
+`PHANTOMDB_BENCH_S` is how long a cell takes, 5 s by default. `PHANTOMDB_BENCH_TINY=1` shrinks the
+data to check the suite itself; its figures mean nothing.
+"""
+
+import os
+import random
+import statistics
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
+
+import pytest
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.copying import copy, rows_of
+from kit.cpu import used_s
+from kit.endpoints import PEER, ROUNDS, Endpoint, connect, measure, peer_endpoint
+from kit.pgbench import SUMS, Ran, builtin, initialize, pgbench
+from kit.spread import start_shard_groups, wait_spread
+from kit.table import times_figures, times_row
+
+from phantomdb.client.processes import Cluster
+from phantomdb.demo.flights import FLIGHTS
+
+pytestmark = pytest.mark.timeout(900)
+
+SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
+IS_TINY = os.environ.get("PHANTOMDB_BENCH_TINY") == "1"
+SCALE = 1 if IS_TINY else 10
+FLIGHTS_MAX = 2_000 if IS_TINY else None
+SHARDS, IDLE_SHARDS = 32, 128
+LOCAL, DISTRIBUTED = "local", "distributed"
+PGBENCH_COLUMNS = {"accounts": "aid", "branches": "bid", "tellers": "tid", "history": "aid"}
+
+
+@pytest.fixture(scope="module")
+def peer() -> Iterator[Endpoint]:
+    with peer_endpoint(shared_buffers="256MB", autovacuum="on") as endpoint:
+        yield endpoint
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory) -> Iterator[Cluster]:
+    with running_cluster(tmp_path_factory.mktemp("shards")) as running:
+        start_shard_groups(running, SHARDS)
+        with connect(Endpoint(running.nodes[0].pg.port, [])) as db:
+            for name in (LOCAL, DISTRIBUTED):
+                db.execute(f'CREATE DATABASE "{name}"')
+        yield running
+
+
+def through(peer: Endpoint, cluster: Cluster, *, leader: bool) -> dict[str, Endpoint]:
+    """Return PostgreSQL, and both databases through the leader of local tables or a follower."""
+    wait_spread(cluster)
+    leading = leader_of(cluster, ROWS_GROUP)
+    node = next(node for node in cluster.nodes if (node is leading) == leader)
+    ours = Endpoint(node.pg.port, [node.pid for node in cluster.nodes])
+    return {PEER: peer} | {name: replace(ours, database=name) for name in (LOCAL, DISTRIBUTED)}
+
+
+def create(endpoint: Endpoint, table: str, columns: str, *, by: str, rows: str) -> None:
+    """Create and fill a table, which is distributed in the database for that."""
+    with connect(endpoint) as db:
+        db.execute(f"DROP TABLE IF EXISTS {table}")
+        db.execute(f"CREATE TABLE {table} ({columns})")
+        if endpoint.database == DISTRIBUTED:
+            db.execute("SELECT create_distributed_table(%s, %s)", (table, by))
+        db.execute(f"INSERT INTO {table} {rows}")
+
+
+def rate_and_cpu(run: Callable[..., Ran], endpoint: Endpoint) -> tuple[float, float]:
+    before = used_s(endpoint.pids)
+    ran = run(port=endpoint.port, database=endpoint.database, seconds=SECONDS)
+    return ran.rate, (used_s(endpoint.pids) - before) / ran.count * 1e6
+
+
+def report(benchmark, what: str, value: float, *, least: float = 0, most: float = 0) -> None:
+    """Record a figure, and print it beside its target."""
+    is_met = value >= least if least else value <= most
+    target = f"at least {least:g}" if least else f"at most {most:g}"
+    benchmark.extra_info[what] = round(value, 3)
+    print(f"  {what}: {value:.2f}; target {target}: {'met' if is_met else 'MISSED'}")
+
+
+def time_in_turns(benchmark, what: str, cases: dict[str, Callable[[], float]]) -> dict[str, float]:
+    """Run each case once a round, in a random order; print and return the median milliseconds."""
+    times: dict[str, list[float]] = {name: [] for name in cases}
+
+    def one_round() -> None:
+        for name in random.sample(list(cases), len(cases)):
+            times[name].append(cases[name]())
+
+    benchmark.pedantic(one_round, rounds=ROUNDS, iterations=1)
+    benchmark.extra_info.update(times_figures(PEER, times))
+    print(f"\n| | {' | '.join(cases)} |\n{times_row(what, PEER, times)}")
+    return {name: statistics.median(taken) for name, taken in times.items()}
+
+
+def test_idle(benchmark, peer, tmp_path):
+    """First, so that no other cluster is running yet."""
+    with running_cluster(tmp_path) as idle:
+        start_shard_groups(idle, IDLE_SHARDS)
+        endpoint = Endpoint(idle.nodes[0].pg.port, [])
+        with connect(endpoint) as db:
+            db.execute("CREATE TABLE idle AS SELECT generate_series(1, 1000) AS k")
+            db.execute(
+                f"SELECT create_distributed_table('idle', 'k', shard_count => {IDLE_SHARDS})"
+            )
+        time.sleep(SECONDS)  # The commit's outcomes are still being forgotten.
+        servers = {PEER: peer.pids} | {node.name: [node.pid] for node in idle.nodes}
+        before = {name: used_s(pids) for name, pids in servers.items()}
+        began = time.monotonic()
+        benchmark.pedantic(time.sleep, (4 * SECONDS,), rounds=1, iterations=1)
+        seconds = time.monotonic() - began
+        used = {name: 100 * (used_s(it) - before[name]) / seconds for name, it in servers.items()}
+        with connect(endpoint) as db:
+            assert db.execute("SELECT count(*) FROM idle").fetchone() == (1_000,)
+    benchmark.extra_info.update({f"{name} % of a core": round(it, 2) for name, it in used.items()})
+    print(f"\n| | {' | '.join(used)} |")
+    print(f"| idle, {IDLE_SHARDS} shards | {' | '.join(f'{it:.1f} %' for it in used.values())} |")
+    del used[PEER]
+    report(benchmark, "busiest node, % of a core", max(used.values()), most=3)
+
+
+@pytest.mark.parametrize("clients", [1, 8])
+def test_select_by_key(benchmark, peer, cluster, clients):
+    endpoints = through(peer, cluster, leader=False)
+    rows = "SELECT aid, aid, 'filler' FROM generate_series(1, 10000) aid"
+    for endpoint in endpoints.values():
+        columns = "aid int PRIMARY KEY, abalance int, filler text"
+        create(endpoint, "accounts", columns, by="aid", rows=rows)
+        with connect(endpoint) as db:
+            found = db.execute("SELECT abalance FROM accounts WHERE aid = %s", (77,)).fetchall()
+            assert found == [(77,)]
+    take = partial(rate_and_cpu, partial(pgbench, script="point_select", clients=clients))
+    cells = measure(benchmark, endpoints, f"select by key, c{clients}", take)
+    report(benchmark, "distributed / local", cells[DISTRIBUTED].rate / cells[LOCAL].rate, least=0.9)
+
+
+def test_two_updates(benchmark, peer, cluster):
+    endpoints = through(peer, cluster, leader=True)
+    rows = "SELECT owner, kind, 0 FROM generate_series(1, 1000) owner, generate_series(1, 2) kind"
+    for endpoint in endpoints.values():
+        columns = "owner int, kind int, balance bigint, PRIMARY KEY (owner, kind)"
+        create(endpoint, "wallets", columns, by="owner", rows=rows)
+    booked = dict.fromkeys(endpoints, 0)
+
+    def median_ms(name: str, script: str) -> float:
+        at = endpoints[name]
+        ran = pgbench(
+            at.port, script, clients=1, seconds=SECONDS, with_times=True, database=at.database
+        )
+        booked[name] += ran.count
+        return ran.p50_us / 1e3
+
+    cases = {
+        PEER: partial(median_ms, PEER, "two_shards"),
+        LOCAL: partial(median_ms, LOCAL, "two_shards"),
+        "one shard": partial(median_ms, DISTRIBUTED, "one_shard"),
+        "two shards": partial(median_ms, DISTRIBUTED, "two_shards"),
+    }
+    took = time_in_turns(benchmark, "two UPDATEs", cases)
+    report(benchmark, "two shards / one shard", took["two shards"] / took["one shard"], most=1.8)
+    for name, endpoint in endpoints.items():
+        with connect(endpoint) as db:
+            sums = db.execute("SELECT sum(balance) FROM wallets GROUP BY kind ORDER BY kind")
+            assert sums.fetchall() == [(-booked[name],), (booked[name],)], name
+
+
+def test_tpcb(benchmark, peer, cluster):
+    endpoints = through(peer, cluster, leader=True)
+    for name, endpoint in endpoints.items():
+        initialize(endpoint.port, "dtp", scale=SCALE, database=endpoint.database)
+        if name == DISTRIBUTED:
+            with connect(endpoint) as db:
+                for table, by in PGBENCH_COLUMNS.items():
+                    db.execute("SELECT create_distributed_table(%s, %s)", (f"pgbench_{table}", by))
+        initialize(endpoint.port, "gv", scale=SCALE, database=endpoint.database)
+    run = partial(builtin, script="tpcb-like", clients=8, protocol="prepared")
+    cells = measure(benchmark, endpoints, "TPC-B, c8", partial(rate_and_cpu, run))
+    ratio = cells[DISTRIBUTED].rate / cells[PEER].rate
+    report(benchmark, "distributed / postgres", ratio, least=0.35)
+    for name, endpoint in endpoints.items():
+        with connect(endpoint) as db:
+            [sums] = db.execute(SUMS)
+            assert len(set(sums)) == 1, f"{name}: {sums}"
+
+
+def test_copy(benchmark, peer, cluster):
+    endpoints = through(peer, cluster, leader=True)
+    rows = rows_of(FLIGHTS, FLIGHTS_MAX)
+    count = rows.count(b"\n")
+
+    def copy_ms(endpoint: Endpoint) -> float:
+        with connect(endpoint) as db:
+            db.execute("DROP TABLE IF EXISTS flights")
+            db.execute(FLIGHTS.create())
+            if endpoint.database == DISTRIBUTED:
+                db.execute(FLIGHTS.distribute())
+            seconds = copy(db, FLIGHTS, rows)
+            assert db.execute(FLIGHTS.count()).fetchone() == (count,)
+        return seconds * 1e3
+
+    cases = {name: partial(copy_ms, endpoint) for name, endpoint in endpoints.items()}
+    took = time_in_turns(benchmark, f"COPY of {count:,} flights", cases)
+    report(benchmark, "local / postgres", took[LOCAL] / took[PEER], most=2)
+    report(benchmark, "distributed / postgres", took[DISTRIBUTED] / took[PEER], most=2.5)
