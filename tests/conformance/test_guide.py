@@ -12,9 +12,13 @@ CODE = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
-def test_a_page_runs_as_it_stands(shared_cluster: Cluster, page: Path) -> None:
+def test_a_page_runs_as_it_stands(request: pytest.FixtureRequest, page: Path) -> None:
     code = "\n".join(CODE.findall(page.read_text()))
-    for number, node in enumerate(shared_cluster.nodes, 5001):
+    distributes = "create_distributed_table" in code
+    cluster: Cluster = request.getfixturevalue(
+        "sharding_cluster" if distributes else "shared_cluster"
+    )
+    for number, node in enumerate(cluster.nodes, 5001):
         assert str(number) in code, "it knows all nodes"
         code = code.replace(str(number), str(node.pg.port))
     exec(compile(code, page.name, "exec"), {"__name__": page.stem})
