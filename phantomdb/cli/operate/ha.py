@@ -62,7 +62,7 @@ def switchover(
     cancels: bool,
     is_sure: bool,
 ) -> None:
-    """Make another member the primary and the leader of all groups. No write is lost."""
+    """Make another member the primary, which leads groups 1 and 2. No write is lost."""
     if cancels:
         api.done(api.admin.ask("DELETE", "/switchover"))
         return

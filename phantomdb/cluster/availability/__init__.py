@@ -8,7 +8,7 @@ configuration   cluster-wide settings made by operators
 lag             measures a replica's staleness
 roster          each member's state, lag and tags
 candidates      chooses a switchover's target
-switchover      moves all leaderships to one member
+switchover      moves the primary to another member
 event_history   writes a decision row for each transition
 ```
 """
