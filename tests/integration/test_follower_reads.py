@@ -110,3 +110,10 @@ def test_a_replica_is_read_while_nobody_leads(tmp_path: Path) -> None:
             node.start()
         for node in others:
             node.wait_ready()
+
+
+@pytest.mark.parametrize("undo", ["COMMIT", "COMMIT; SET phantom.read_staleness = 1; RESET ALL"])
+def test_a_setting_gets_its_default_back(node, undo):
+    with session(node) as db:
+        db.execute(f"BEGIN; SET LOCAL phantom.read_staleness = 1; {undo}")
+        assert db.execute("SHOW phantom.read_staleness").fetchone() == ("5s",)

@@ -258,8 +258,8 @@ impl Settings {
     /// A transaction ends, and what was set for it alone.
     pub fn end_transaction(&mut self) {
         let Some(mut lasting) = self.lasting.take() else { return };
-        // A name with a dot stays known once it was set.
-        for name in self.values.keys().filter(|name| name.contains('.')) {
+        // A custom setting stays known once it was set.
+        for name in self.values.keys().filter(|name| find(name).is_none()) {
             lasting.entry(name.clone()).or_default();
         }
         self.values = lasting;
@@ -366,7 +366,7 @@ impl Settings {
         for (name, value) in given {
             if matches!(name.as_str(), "role" | "session_authorization") {
                 self.values.insert(name, value); // Only its own RESET takes it back.
-            } else if name.contains('.') {
+            } else if find(&name).is_none() {
                 self.values.entry(name).or_default(); // It stays known once it was set.
             }
         }
