@@ -43,6 +43,11 @@ impl Leaders {
         std::mem::take(&mut self.shared.has_long_wait)
     }
 
+    /// Whether a gateway has an open transaction in a group that is led here.
+    pub fn has_transaction_of(&self, gateway: NodeId) -> bool {
+        self.groups.values().any(|leader| leader.has_transaction_of(gateway))
+    }
+
     /// How many deadlocks across groups were broken here.
     pub fn deadlocks(&self) -> u64 {
         self.shared.deadlocks

@@ -81,6 +81,8 @@ pub struct Effects {
     pub asked: Vec<(SessionId, SessionEvent)>,
     /// Groups without a leader, whose timers have run out.
     pub elections: Vec<GroupId>,
+    /// Peers whose links must be closed: they are silent, and requests may be waiting for their locks.
+    pub silent: Vec<NodeId>,
     /// What else happened, as CBOR.
     pub events: Vec<Vec<u8>>,
     /// Whether anything was done.

@@ -448,6 +448,10 @@ impl Doors {
                 self.to_write.insert(id);
             }
         }
+        for peer in effects.silent {
+            let why = Ending::Lost("the peer is silent and holds locks".to_owned());
+            self.link_down(net, peer, &why, now);
+        }
         for session in effects.sessions {
             if let Some(id) = self.sessions.get(&session).copied() {
                 self.serve(net, id, now);

@@ -11,6 +11,9 @@ use crate::leader::work::{ShardWork, Work};
 use crate::replication::entry::TxnId;
 use crate::span::{Caller, Request};
 
+/// A gateway that has sent nothing for this long loses its open transactions once a request waits.
+const GATEWAY_SILENCE_NS: Nanos = 5_000_000_000;
+
 impl NodeCore {
     /// The stamp for the envelope of a request or reply; `None` in a cluster without shards.
     pub(super) fn envelope_stamp(&self) -> Option<Timestamp> {
@@ -37,8 +40,23 @@ impl NodeCore {
         }
         self.pending.events.extend(self.commits.take_events());
         if self.leaders.take_long_wait() {
+            self.on_long_wait();
+        }
+    }
+
+    /// Has the control plane look for a deadlock, and frees the locks of gateways that hang. The kernel of a
+    /// frozen process keeps its links open; closing them ends its transactions on both sides.
+    fn on_long_wait(&mut self) {
+        let replication = &self.replication;
+        if replication.has_shards() {
             self.pending.events.push(minicbor::to_vec(["long_lock_wait"]).expect(WRITES));
         }
+        let members = replication.formation().members.iter().map(|member| member.node);
+        self.pending.silent.extend(members.filter(|peer| {
+            replication.is_connected(*peer)
+                && !replication.hears(*peer, GATEWAY_SILENCE_NS)
+                && self.leaders.has_transaction_of(*peer)
+        }));
     }
 
     /// Takes a peer's clock round, or its answer to one of this node.

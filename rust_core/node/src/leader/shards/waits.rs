@@ -13,11 +13,10 @@ const FIRST_ALARM_NS: Nanos = 100_000_000;
 const NEXT_ALARM_NS: Nanos = 1_000_000_000;
 
 impl GroupLeader {
-    /// Notes that a request begins to wait; a cycle may now lead through other groups.
+    /// Notes that a request begins to wait: a cycle may lead through other groups, or the holder's gateway may hang.
     pub(in crate::leader) fn watch_wait(&mut self, context: &Context<'_>, request: RequestId) {
-        if context.replica.has_shards() {
-            self.shards.alarms.insert((context.replica.now() + FIRST_ALARM_NS, request));
-        }
+        let delay = if context.replica.has_shards() { FIRST_ALARM_NS } else { NEXT_ALARM_NS };
+        self.shards.alarms.insert((context.replica.now() + delay, request));
     }
 
     pub(super) fn report_long_waits(&mut self, context: &mut Context<'_>, now: Nanos) {

@@ -317,6 +317,11 @@ impl GroupLeader {
         }
     }
 
+    /// Whether a gateway has an open transaction here.
+    pub fn has_transaction_of(&self, gateway: NodeId) -> bool {
+        self.transactions.values().any(|transaction| transaction.gateway == gateway)
+    }
+
     /// Releases all locks of an owner, unless it is a prepared part.
     pub(super) fn let_go(&mut self, owner: Owner) {
         if self.admissions.is_writing(owner) && self.shards.prepared.owners().all(|it| it != owner)
