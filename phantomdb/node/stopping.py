@@ -123,8 +123,16 @@ async def _serves(node: Node) -> bool:
 async def _leave_all(node: Node, targets: Targets) -> bool:
     """Start transferring every group that this node leads. Return whether any had a target."""
     await node.look()
-    moves = targets(node.led()).items()
-    return any([await node.leave(it, target) or await node.leave(it) for it, target in moves])
+    started = []
+
+    async def leave(group: int, target: int) -> None:
+        started.append(await node.leave(group, target) or await node.leave(group))
+
+    # Concurrently, so that one iteration of the reactor handles all groups.
+    async with trio.open_nursery() as nursery:
+        for group, target in targets(node.led()).items():
+            nursery.start_soon(leave, group, target)
+    return any(started)
 
 
 async def _hand_over(node: Node, targets: Targets) -> None:

@@ -96,6 +96,26 @@ def test_a_value_names_its_shard_whatever_its_type(ask):
         assert refused.value.sqlstate == sqlstate
 
 
+def test_rows_fill_the_shard_that_their_value_names(ask):
+    [(shard,)] = ask("SELECT get_shard_id_for_distribution_column('items', 1)")
+    ask(
+        """INSERT INTO items SELECT k, repeat(md5(k::text), 30) FROM generate_series(1, 3000) k
+           WHERE get_shard_id_for_distribution_column('items', k) = $1 RETURNING k""",
+        shard,
+    )
+    [(count, named)] = ask(
+        "SELECT count(*), min(get_shard_id_for_distribution_column('items', k)) FROM items"
+    )
+    sizes = dict(ask("SELECT * FROM citus_shard_sizes()"))
+    assert max(sizes, key=sizes.get) == named == shard
+    assert sizes[shard] > 500 * count
+    [totals] = ask("SELECT citus_table_size('items'), pg_relation_size('items')")
+    assert totals == pytest.approx((sizes[shard],) * 2, rel=0.1)
+    assert ask("SELECT table_size FROM citus_tables WHERE table_name = 'items'::regclass")[0][
+        0
+    ].endswith(" kB")
+
+
 def test_the_command_line_lists_shards(cluster, ask):
     wait_spread(cluster.nodes)
     node = cluster.nodes[0]

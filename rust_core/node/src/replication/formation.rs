@@ -350,6 +350,23 @@ mod tests {
     }
 
     #[test]
+    fn only_shard_groups_raise_the_version_and_a_restart_keeps_it() {
+        let fs: Arc<dyn Vfs> = Arc::new(phantom_vfs::SimFs::new(1));
+        let dir = Path::new("/db");
+        form(&fs, dir, &formation(), b"").unwrap();
+        let options = EngineOptions::new(database_name(&formation()), Arc::new(NoClock));
+        let engine = Engine::open(fs, dir, options).unwrap();
+        let version_after_start = || {
+            renew_formation(engine.log(), &formation()).unwrap();
+            assert_eq!(read_formation(engine.log()), Ok(formation()));
+            engine.log().node_state(node_slot::FORMATION).unwrap()[0]
+        };
+        assert_eq!(version_after_start(), 2);
+        mark_sharded(engine.log(), &formation()).unwrap();
+        assert_eq!(version_after_start(), 3);
+    }
+
+    #[test]
     fn a_formation_that_cannot_be_meant_is_refused() {
         let stranger = Formation { node: NodeId(9), ..formation() };
         let nobody = Formation { members: Vec::new(), ..formation() };

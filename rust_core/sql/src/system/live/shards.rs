@@ -24,7 +24,8 @@ pub const FUNCTIONS: [&str; 3] =
 /// The release of Citus whose names and columns these are.
 const VERSION: &str = "12.1-1";
 const PG_CATALOG: u32 = 11;
-/// Ids are made of a number and a part below this: a table's OID and a shard's index, a shard's id and a node.
+/// Ids are made of a number and a part below this: a table's OID and a shard's index, a shard's id and a node,
+/// a first set and a shard count.
 const ID_FACTOR: i64 = 1_000;
 
 /// A member of the cluster.
@@ -84,6 +85,12 @@ fn kind(table: &Table) -> &'static str {
     if table.is_distributed() { "distributed" } else { "reference" }
 }
 
+/// Equal for tables in the same sets. Concurrent calls may start ranges of different lengths at one set.
+fn colocation_id(table: &Table) -> i64 {
+    let sets = table.sets();
+    i64::from(sets.start) * ID_FACTOR + i64::from(sets.end - sets.start)
+}
+
 fn column_name(table: &Table) -> Option<&str> {
     Some(&table.column(table.sharding()?.column)?.name)
 }
@@ -141,7 +148,7 @@ pub(in crate::system) fn pg_dist_partition(
             ("logicalrelid", table.oid.into()),
             ("partmethod", method.into()),
             ("partkey", column_name(table).into()),
-            ("colocationid", table.sets().start.into()),
+            ("colocationid", colocation_id(table).into()),
             ("repmodel", model.into()),
         ])
     })
@@ -233,7 +240,7 @@ impl Cluster<'_> {
                 ("table_name", table.oid.into()),
                 ("citus_table_type", kind(table).into()),
                 ("distribution_column", column_name(table).unwrap_or("<none>").into()),
-                ("colocation_id", table.sets().start.into()),
+                ("colocation_id", colocation_id(table).into()),
                 ("table_size", size_pretty(size.into()).as_str().into()),
                 ("shard_count", table.sets().len().into()),
                 ("table_owner", owner.map(|role| &role.name).into()),
@@ -254,7 +261,7 @@ impl Cluster<'_> {
                     ("shardid", shard.id().into()),
                     ("shard_name", (&name).into()),
                     ("citus_table_type", kind(table).into()),
-                    ("colocation_id", table.sets().start.into()),
+                    ("colocation_id", colocation_id(table).into()),
                     ("nodename", (&node.host).into()),
                     ("nodeport", node.port.into()),
                     ("shard_size", size.into()),
