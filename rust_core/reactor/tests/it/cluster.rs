@@ -31,6 +31,7 @@ pub use crate::clock::MS;
 use crate::clock::NodeClock;
 use crate::control::{self, Control};
 use crate::primaries::Primaries;
+use crate::shards;
 use crate::trouble::Troubled;
 
 /// The directory of every node, on its own disk.
@@ -88,6 +89,8 @@ pub struct Node {
     pub hangs_until: Nanos,
     /// No worker takes a statement before.
     pub sql_waits_until: Nanos,
+    /// Its commit coordinator and deadlock detector give no command before.
+    pub coordinator_waits_until: Nanos,
     /// How often it was started.
     pub lives: u64,
     /// What the control plane was told, for tests that ask.
@@ -100,6 +103,8 @@ pub struct Cluster {
     pub random: SeededRandom,
     pub nodes: Vec<Node>,
     pub limits: Limits,
+    /// How many shard groups a node adds when it starts.
+    pub shards: u32,
     /// Plans are answered by who runs the test.
     pub keeps_plans: bool,
     /// In this group nobody campaigns but who is told to by the test.
@@ -163,6 +168,7 @@ impl Cluster {
             sync_ns: 0,
             hangs_until: 0,
             sql_waits_until: 0,
+            coordinator_waits_until: 0,
             lives: 0,
             told: Vec::new(),
             sockets: net.host(n),
@@ -176,6 +182,7 @@ impl Cluster {
             random,
             nodes,
             limits,
+            shards: 0,
             keeps_plans: false,
             keeps_elections: None,
             packets,
@@ -278,8 +285,9 @@ impl Cluster {
             sql_memory_bytes: 16 << 20,
             slow_statement_ns: 500 * MS,
             network: phantom_raft::Network::default(),
-            // So short that runs collect versions while they read.
-            keep_versions_ns: 200 * MS,
+            // So short that runs collect versions while they read. A shard's leader keeps nothing for a
+            // snapshot that it has not seen yet.
+            keep_versions_ns: if self.shards == 0 { 200 * MS } else { 1_000 * MS },
             // In some runs nearly all transactions are large, in some a few, in the others none.
             intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
         };
@@ -295,8 +303,10 @@ impl Cluster {
         doors.add_door(node.sockets.listen(PEER), Kind::Peers);
         doors.add_door(node.sockets.listen(ADMIN), Kind::Operators);
         doors.attach(core);
-        let control = Control::new(n, self.plan.nodes, incarnation, random.fork(3));
-        let (verbs, wakes_at, written) = (vec![Verb::OpenClients], now, Map::new());
+        let control = Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
+        let groups = shards::sets(self.shards).map(shards::group_of);
+        let verbs = groups.map(Verb::AddGroup).chain([Verb::OpenClients]).collect();
+        let (wakes_at, written) = (now, Map::new());
         node.up = Some(Up { doors, runtime, control, verbs, wakes_at, written });
         Ok(())
     }
@@ -379,6 +389,7 @@ impl Cluster {
             return Ok(());
         }
         let node = &mut self.nodes[n];
+        let has_coordinator = now >= node.coordinator_waits_until;
         let Node { sockets, up, clock, hangs_until, sync_ns, sql_waits_until, id, .. } = node;
         let Some(up) = up else { return Ok(()) };
         // A machine's own time may have run ahead.
@@ -389,6 +400,9 @@ impl Cluster {
         up.runtime.let_sql_wait(now < *sql_waits_until);
         let worked = (0..items).take_while(|_| up.runtime.step()).count() > 0;
         up.control.look(at, &mut up.verbs);
+        if has_coordinator {
+            up.verbs.append(&mut up.control.transactions.verbs);
+        }
         let ready = sockets.take_ready();
         if !worked && ready.is_empty() && up.verbs.is_empty() && at < up.wakes_at {
             return Ok(());

@@ -1,5 +1,5 @@
 //! A node's control plane, as far as these tests need it: whom it dials and links with, who campaigns
-//! when, where a query runs. `schema` has its schema changes.
+//! when, where a query runs. `schema` has its schema changes, `shards` its commits across groups.
 //!
 //! Its messages between nodes are plain bytes here: the doors never look at them.
 
@@ -13,6 +13,7 @@ use phantom_reactor::traffic::{Event, LinkName, Peer, Verb};
 
 use crate::cluster::{MS, PEER};
 use crate::schema::Changes;
+use crate::shards::transactions::Transactions;
 
 const FORMAT: u32 = 2;
 /// After a dial that came to nothing: as long, and up to as long again.
@@ -72,10 +73,17 @@ pub struct Control {
     dialled: Vec<Option<LinkName>>,
     campaigns: Map<GroupId, Nanos>,
     changes: Changes,
+    pub transactions: Transactions,
 }
 
 impl Control {
-    pub fn new(node: usize, nodes: usize, incarnation: u32, random: SeededRandom) -> Self {
+    pub fn new(
+        node: usize,
+        nodes: usize,
+        incarnation: u32,
+        shards: u32,
+        random: SeededRandom,
+    ) -> Self {
         Self {
             node,
             nodes,
@@ -87,7 +95,8 @@ impl Control {
             dial_at: vec![0; nodes],
             dialled: vec![None; nodes],
             campaigns: Map::new(),
-            changes: Changes::new(node, incarnation),
+            changes: Changes::new(node, incarnation, shards),
+            transactions: Transactions::default(),
         }
     }
 
@@ -134,6 +143,7 @@ impl Control {
 
     /// Answers an event, if it wants an answer.
     pub fn decide(&mut self, now: Nanos, event: &Event, is_full: bool, verbs: &mut Vec<Verb>) {
+        self.transactions.on_event(now, event);
         match event {
             Event::ElectionDue(groups) => {
                 let patience = if is_full { PATIENCE_WHEN_FULL } else { 0 };

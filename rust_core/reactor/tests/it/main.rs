@@ -11,6 +11,7 @@
 //! links       what a pair of nodes may
 //! primaries   who answers `/primary`, and the admin door
 //! chaos       drawn trouble on every socket
+//! shards      the statements' workloads on distributed tables, and commits across shards
 //! slow        what is told of statements that take long
 //! sockets     the thread, on the machine's sockets
 //! statements  what statements are told, at every step and under drawn trouble
@@ -34,6 +35,7 @@ mod primaries;
 mod schema;
 #[path = "../../../node/tests/kit/seeds.rs"]
 mod seeds;
+mod shards;
 mod slow;
 mod sockets;
 mod statements;

@@ -7,6 +7,8 @@ use phantom_base::{Error, sqlstate};
 use phantom_node::control::encode_unanswered;
 use phantom_sql::catalog::{Column, Index, IndexKey, Table};
 
+use crate::shards::distribution;
+
 const FIRST_OID: u32 = 1 << 20;
 /// Tables that one life of a node makes at most.
 const TABLES_MAX: u32 = 1_000;
@@ -14,13 +16,15 @@ const TABLES_MAX: u32 = 1_000;
 /// The schema changes of one node.
 pub struct Changes {
     next_oid: u32,
+    /// New tables are distributed over this many shards.
+    shards: u32,
 }
 
 impl Changes {
     /// Those of one life of a node: no other gives the same numbers to tables.
-    pub fn new(node: usize, incarnation: u32) -> Self {
+    pub fn new(node: usize, incarnation: u32, shards: u32) -> Self {
         let life = incarnation * 8 + node as u32;
-        Self { next_oid: FIRST_OID + life * 2 * TABLES_MAX }
+        Self { next_oid: FIRST_OID + life * 2 * TABLES_MAX, shards }
     }
 
     /// The answer to what a session wants changed: [change, [descriptor | null..]..]. The first is of what is
@@ -102,7 +106,8 @@ impl Changes {
         let begin = input.position();
         (0..5).for_each(|_| input.skip().unwrap());
         descriptor.extend_from_slice(&body[begin..input.position()]);
-        Table::decode(&descriptor).expect("a descriptor")
+        let table = Table::decode(&descriptor).expect("a descriptor");
+        Table { distribution: distribution(self.shards), ..table }
     }
 }
 

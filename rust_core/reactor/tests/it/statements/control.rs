@@ -43,6 +43,13 @@ pub fn creation(table: &Table) -> Vec<u8> {
     rows_of(table, Some(0))
 }
 
+/// The write that gives a shard the schema key of a new table.
+pub fn creation_in_shard(table: &Table, set: u32) -> Vec<u8> {
+    let relation = u64::from(set) << 32 | SCHEMA & 0xFFFF_FFFF;
+    let schema = [table.version.to_be_bytes(), table.oid.to_be_bytes()].concat();
+    writes(&[(relation, &|out| numbered(out, table.oid), Some(&schema))], Some(0))
+}
+
 /// The write that puts another descriptor in the place of a table's.
 pub fn change(table: &Table) -> Vec<u8> {
     rows_of(table, None)

@@ -13,8 +13,8 @@ use super::judges::Judges;
 use super::workload::{Workload, prepare};
 use crate::cluster::Cluster;
 use crate::cluster::MS;
-use crate::seeds;
 use crate::trouble::{self, Trouble, sometimes, strength};
+use crate::{seeds, shards};
 
 const NODES: u32 = 3;
 const SEEDS: u64 = 100;
@@ -25,6 +25,8 @@ const SEEDS_FOR_RARE_EVENTS: u64 = 400;
 const LINKS_ARE_EMPTY_NS: Nanos = 11_000 * MS;
 /// The longest that workers take no statement: others have been elected meanwhile.
 const SQL_WAITS_MAX: Nanos = 6_000 * MS;
+/// The longest that a coordinator hangs: recovery has taken over meanwhile.
+const COORDINATOR_WAITS_MAX: Nanos = 3_000 * MS;
 
 struct Run {
     cluster: Cluster,
@@ -39,11 +41,14 @@ struct Run {
     stop: u64,
     /// One in so many ticks the workers of a node have other statements for a while.
     slow_workers: u64,
+    /// One in so many ticks the commit coordinator of a node hangs for a while.
+    slow_coordinator: u64,
 }
 
 impl Run {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, shards: u32) -> Self {
         let mut cluster = Cluster::new(seed, NODES);
+        cluster.shards = shards;
         let mut workload = Workload::new(NODES as usize);
         (0..NODES as usize).for_each(|n| cluster.start(n));
         prepare(&mut cluster);
@@ -53,8 +58,22 @@ impl Run {
         let leave = strength(&mut cluster.random, 30, 500);
         let stop = strength(&mut cluster.random, 100, 1_000);
         let slow_workers = strength(&mut cluster.random, 50, 500);
-        let judges = Judges::new(&mut cluster.random);
-        Self { cluster, workload, judges, trouble, flush, leave, stop, slow_workers }
+        let random = &mut cluster.random;
+        let (judges, slow_coordinator) = match shards {
+            0 => (Judges::new(random), 0),
+            _ => (Judges::across_shards(random), strength(random, 50, 500)),
+        };
+        Self {
+            cluster,
+            workload,
+            judges,
+            trouble,
+            flush,
+            leave,
+            stop,
+            slow_workers,
+            slow_coordinator,
+        }
     }
 
     fn tick(&mut self) {
@@ -72,7 +91,9 @@ impl Run {
     fn strike_statements(&mut self, n: usize) {
         let cluster = &mut self.cluster;
         if sometimes(&mut cluster.random, self.leave) && cluster.nodes[n].up.is_some() {
-            let group = [GroupId::ROWS, GroupId::SYSTEM][cluster.random.below(2) as usize];
+            let mut groups = vec![GroupId::ROWS, GroupId::SYSTEM];
+            groups.extend(shards::sets(cluster.shards).map(shards::group_of));
+            let group = groups[cluster.random.below(groups.len() as u64) as usize];
             let token = cluster.token();
             // To anybody, to another, or to itself.
             let heir = NodeId((token % u64::from(NODES + 1)) as u32);
@@ -84,6 +105,10 @@ impl Run {
         if sometimes(&mut cluster.random, self.slow_workers) {
             let waits = cluster.random.below(SQL_WAITS_MAX);
             cluster.nodes[n].sql_waits_until = cluster.now() + waits;
+        }
+        if sometimes(&mut cluster.random, self.slow_coordinator) {
+            let waits = cluster.random.below(COORDINATOR_WAITS_MAX);
+            cluster.nodes[n].coordinator_waits_until = cluster.now() + waits;
         }
     }
 
@@ -100,12 +125,13 @@ impl Run {
         // What clients that went away had begun may still happen, and only then nodes say the same.
         let settled = cluster.now() + LINKS_ARE_EMPTY_NS;
         cluster.calm_until("nothing is under way", |cluster| {
-            let is_quiet = (0..NODES as usize).all(|n| {
-                let stats = cluster.core(n).stats();
-                let ended = ["requests", "flows", "sql_memory_bytes"];
-                ended.iter().all(|name| control::counter(&stats, name) == 0)
-            });
-            (is_quiet && cluster.now() > settled).then_some(())
+            let is_quiet = cluster.now() > settled
+                && (0..NODES as usize).all(|n| {
+                    let stats = cluster.core(n).stats();
+                    let ended = ["requests", "flows", "sql_memory_bytes", "prepared_parts"];
+                    ended.iter().all(|name| control::counter(&stats, name) == 0)
+                });
+            is_quiet.then_some(())
         });
         judges.judge(NODES as usize, |n, text| cluster.ask(n, text));
     }
@@ -113,7 +139,7 @@ impl Run {
 
 /// How much happened of each kind in `KINDS`.
 pub type Counts = [u64; 28];
-const KINDS: &str = "[inserts, additions, reads, scans, reads of registers, changes of registers, \
+pub const KINDS: &str = "[inserts, additions, reads, scans, reads of registers, changes of registers, \
                      transfers, looks at accounts, tables made or dropped, their statements, \
                      transactions over lists at each of 3 levels, changes of parents and children, \
                      those that a constraint refused, looks at them, jobs put, taken, batches made, \
@@ -123,10 +149,21 @@ const KINDS: &str = "[inserts, additions, reads, scans, reads of registers, chan
 const OFTEN: usize = 24;
 const TOLD_LATER: usize = 27;
 
+/// Whether some kind of work has hardly happened in this many runs.
+pub fn is_little(seeds: u64, total: &Counts) -> bool {
+    total[..OFTEN].iter().any(|count| *count < seeds / 10)
+}
+
 /// Runs one seed; returns its trace.
 pub fn run(seed: u64) -> (u64, Counts) {
-    let mut run = Run::new(seed);
-    let ticks = 600 + run.cluster.random.below(900);
+    run_with(seed, 0)
+}
+
+/// The same with tables that are distributed over this many shards.
+pub fn run_with(seed: u64, shards: u32) -> (u64, Counts) {
+    let mut run = Run::new(seed, shards);
+    // A transaction across shards takes several times as many messages.
+    let ticks = (600 + run.cluster.random.below(900)) * if shards > 0 { 4 } else { 1 };
     (0..ticks).for_each(|_| run.tick());
     run.heal();
     let by_lease: u64 =
@@ -148,7 +185,7 @@ fn every_statement_ends_and_is_told_the_truth() {
     let (seeds, total) = seeds::run_all("statements", SEEDS, |seed| run(seed).1);
     println!("{KINDS} {total:?}");
     // A few seeds may have little of some kind.
-    let is_little = total[..OFTEN].iter().any(|count| *count < seeds / 10);
+    let is_little = is_little(seeds, &total);
     // That is rare: a client has to lose sight of a commit, and to ask again.
     let is_little = is_little || seeds >= SEEDS_FOR_RARE_EVENTS && total[TOLD_LATER] == 0;
     assert!(seeds < SEEDS || !is_little, "too little happened: {total:?}");

@@ -7,10 +7,14 @@ use phantom_sql::catalog::Table;
 use super::client::{Answer, Client, Progress};
 use super::control;
 use crate::cluster::Cluster;
+use crate::shards::group_of;
 
 impl Cluster {
     /// Makes a table as CREATE TABLE does, through a node. There is no trouble meanwhile.
     pub fn create(&mut self, n: usize, table: &Table) {
+        for set in table.sets().filter(|_| table.is_distributed()) {
+            self.write_rows(n, group_of(set), &control::creation_in_shard(table, set));
+        }
         self.write_rows(n, GroupId::ROWS, &control::creation(table));
     }
 

@@ -8,7 +8,7 @@
 use phantom_base::{Map, Random, SeededRandom, Set};
 
 use super::checker::{Failure, failure};
-use super::cycles::{Fate, Level, List, Step, Transaction, first_wrong};
+use super::cycles::{Fate, Level, List, Order, Step, Transaction, first_wrong};
 use super::{DEADLOCK, LEVELS};
 use crate::statements::client::Answer;
 
@@ -40,6 +40,10 @@ pub struct Lists {
     /// Lists that are known to be there.
     made: Set<u64>,
     moment: u64,
+    /// How far commits follow real time.
+    pub order: Order,
+    /// Whether all transactions invite write skew: they are serializable, read first, and append once.
+    pub is_skewed: bool,
     /// Transactions that were acknowledged at each level.
     pub done: [u64; 3],
 }
@@ -55,15 +59,17 @@ impl Lists {
         let is_full = |history: &History| history.transactions.len() >= TRANSACTIONS_EACH;
         if self.histories.last().is_none_or(is_full) {
             let levels = [Level::ReadCommitted, Level::RepeatableRead, Level::Serializable];
-            let level = levels[random.below(3) as usize];
+            let level = levels[if self.is_skewed { 2 } else { random.below(3) as usize }];
             self.histories.push(History { level, transactions: Vec::new() });
         }
         let history = self.histories.len() - 1;
         let level = self.histories[history].level;
         let (mut steps, mut wanted, mut texts) = (Vec::new(), Vec::new(), Vec::new());
-        for at in 0..=random.below(4) {
+        let last = random.below(4).max(self.is_skewed.into());
+        for at in 0..=last {
             let key = history as u64 * LISTS + random.below(LISTS);
-            if random.one_in(2) {
+            let appends = if self.is_skewed { at == last } else { random.one_in(2) };
+            if appends {
                 let element = self.next_moment();
                 texts.push(self.appending(random, at, (key, element)));
                 steps.push(Step::Append(key, element, None));
@@ -71,7 +77,7 @@ impl Lists {
             } else {
                 let (text, keys) = reading(random, at, history as u64 * LISTS);
                 wanted.push(keys);
-                let locks = random.one_in(4);
+                let locks = !self.is_skewed && random.one_in(4);
                 steps.push(if locks { Step::Lock(Map::new()) } else { Step::Read(Map::new()) });
                 let how = ["FOR UPDATE", "FOR SHARE"][random.below(2) as usize];
                 texts.push(if locks { format!("{text} {how}") } else { text });
@@ -157,7 +163,7 @@ impl Lists {
             }
         }
         for History { level, transactions } in &self.histories {
-            if let Some(anomaly) = first_wrong(*level, transactions) {
+            if let Some(anomaly) = first_wrong(*level, self.order, transactions) {
                 let (kind, is_of_time, shown) = (anomaly.kind, anomaly.is_of_time, anomaly.shown);
                 panic!("{kind:?} at {level:?}, of time: {is_of_time}: {shown}");
             }

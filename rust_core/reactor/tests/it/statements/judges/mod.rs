@@ -37,6 +37,7 @@ use append::Lists;
 use bank::Bank;
 use batches::Batches;
 use checker::{Begun, Checker, Failure, Op, value};
+use cycles::Order;
 use queue::Queue;
 use registers::Registers;
 use relations::Relations;
@@ -107,6 +108,14 @@ impl Judges {
     pub fn new(random: &mut SeededRandom) -> Self {
         let mut left = WORK.to_vec();
         Self::of([(); KINDS].map(|()| left.remove(random.below(left.len() as u64) as usize)))
+    }
+
+    /// Draws the work of a run across shards. One kind is always transfers, appends or write skew.
+    pub fn across_shards(random: &mut SeededRandom) -> Self {
+        let (main, other) = (random.below(3), WORK[random.below(WORK.len() as u64) as usize]);
+        let mut judges = Self::of([if main == 0 { Work::Bank } else { Work::Lists }, other]);
+        (judges.lists.order, judges.lists.is_skewed) = (Order::Sharded, main == 2);
+        judges
     }
 
     /// Has clients do the kinds of work that are called so.

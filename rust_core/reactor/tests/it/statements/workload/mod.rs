@@ -7,12 +7,14 @@
 mod processes;
 
 use phantom_base::{Random, SeededRandom};
+use phantom_sql::catalog::Table;
 use phantom_types::TypeId;
 
 use super::client::{Answer, Client, Progress};
 use super::control;
 use super::judges::{Asked, Judges, bank, relations};
 use crate::cluster::Cluster;
+use crate::shards::distribution;
 
 const CLIENTS_A_NODE: usize = 2;
 pub const SCAN: &str = "SELECT id, v FROM rows ORDER BY id";
@@ -21,30 +23,38 @@ pub const COUNT: &str = "SELECT n FROM counter WHERE id = 1";
 /// Makes the tables, while there is no trouble.
 pub fn prepare(cluster: &mut Cluster) {
     let rows = [("id", TypeId::INT8, -1), ("v", TypeId::TEXT, -1)];
-    cluster.create(0, &control::table(0, "rows", &rows));
+    create(cluster, control::table(0, "rows", &rows));
     let counter = [("id", TypeId::INT4, -1), ("n", TypeId::INT8, -1)];
-    cluster.create(0, &control::table(1, "counter", &counter));
+    create(cluster, control::table(1, "counter", &counter));
     let registers = [("id", TypeId::INT8, -1), ("v", TypeId::INT8, -1)];
-    cluster.create(0, &control::table(20, "registers", &registers));
+    create(cluster, control::table(20, "registers", &registers));
     let accounts = [("id", TypeId::INT8, -1), ("v", TypeId::INT8, -1)];
-    cluster.create(0, &control::table(21, "accounts", &accounts));
+    create(cluster, control::table(21, "accounts", &accounts));
     let transfers = ["id", "source", "target", "amount"].map(|name| (name, TypeId::INT8, -1));
-    cluster.create(0, &control::table(22, "transfers", &transfers));
+    create(cluster, control::table(22, "transfers", &transfers));
     let lists = [("id", TypeId::INT8, -1), ("v", TypeId::TEXT, -1)];
-    cluster.create(0, &control::table(23, "lists", &lists));
+    create(cluster, control::table(23, "lists", &lists));
     for table in relations::tables(&mut cluster.random) {
-        cluster.create(0, &table);
+        create(cluster, table);
     }
-    cluster.create(0, &control::table(28, "jobs", &[("id", TypeId::INT8, -1)]));
+    create(cluster, control::table(28, "jobs", &[("id", TypeId::INT8, -1)]));
     let parts = [("id", TypeId::INT8, -1), ("n", TypeId::INT8, -1), ("v", TypeId::TEXT, -1)];
-    cluster.create(0, &control::table(29, "parts", &parts));
+    create(cluster, control::table(29, "parts", &parts));
     let altered = ["id", "a", "b"].map(|name| (name, TypeId::INT8, -1));
-    cluster.create(0, &control::table(30, "altered", &altered));
+    create(cluster, control::table(30, "altered", &altered));
     let answer = cluster.ask(0, &bank::opening());
     assert_eq!(answer.tag, "INSERT 0 5", "{answer:?}");
     let other = 1.min(cluster.nodes.len() - 1);
     let answer = cluster.ask(other, "INSERT INTO counter VALUES (1, 0)");
     assert_eq!(answer.tag, "INSERT 0 1", "{answer:?}");
+}
+
+/// Makes a table. A cluster with shards distributes most of them; the others bring the catalog's group into commits.
+fn create(cluster: &mut Cluster, mut table: Table) {
+    if cluster.shards > 0 && !cluster.random.one_in(6) {
+        table.distribution = distribution(cluster.shards);
+    }
+    cluster.create(0, &table);
 }
 
 enum Doing {

@@ -2,7 +2,7 @@
 
 use phantom_base::Map;
 
-use super::{Anomaly, Kind, Lists, Transaction};
+use super::{Anomaly, Kind, Lists, Order, Transaction};
 
 /// Somebody with a moment of its own: a transaction, or one of its statements.
 #[derive(Debug)]
@@ -56,7 +56,7 @@ pub struct Graph {
 }
 
 impl Graph {
-    pub(super) fn new(nodes: Vec<Node>, lists: &Lists) -> Self {
+    pub(super) fn new(nodes: Vec<Node>, lists: &Lists, order: Order) -> Self {
         let edges = nodes.iter().map(|_| Vec::new()).collect();
         let mut graph = Self { nodes, edges };
         for (key, list) in &lists.read {
@@ -73,10 +73,11 @@ impl Graph {
                 graph.add(before, after, Edge::Overwritten(*key));
             }
         }
+        (0..graph.nodes.len()).for_each(|at| graph.add_reads(at, lists));
         for at in 0..graph.nodes.len() {
-            graph.add_reads(at, lists);
             let Some(ended) = graph.nodes[at].ended else { continue };
             let later = (0..graph.nodes.len()).filter(|other| graph.nodes[*other].began > ended);
+            let later = later.filter(|other| order == Order::Total || graph.is_stale(*other, at));
             for other in later.collect::<Vec<_>>() {
                 graph.add(at, other, Edge::Ended);
             }
@@ -88,6 +89,13 @@ impl Graph {
             }
         }
         graph
+    }
+
+    /// Whether a node has missed an element that an earlier one has appended or read.
+    fn is_stale(&self, node: usize, earlier: usize) -> bool {
+        let is_read = |(to, edge): &(usize, Edge)| *to == earlier && matches!(edge, Edge::Read(_));
+        let mut missed = self.edges[node].iter().filter(|(_, it)| matches!(it, Edge::Missed(_)));
+        missed.any(|(writer, _)| *writer == earlier || self.edges[*writer].iter().any(is_read))
     }
 
     /// Nodes of whole transactions come first, and in their order.

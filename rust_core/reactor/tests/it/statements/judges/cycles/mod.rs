@@ -31,6 +31,17 @@ pub enum Level {
     Serializable,
 }
 
+/// How far commits follow real time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Order {
+    /// A transaction comes after all that had ended when it began.
+    #[default]
+    Total,
+    /// At READ COMMITTED a statement on one shard takes its leader's timestamp. It still sees all that had ended, but
+    /// a concurrent snapshot may see its commit without an earlier one in another shard. Higher levels are as `Total`.
+    Sharded,
+}
+
 /// What a statement does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -114,7 +125,7 @@ struct Lists {
 }
 
 /// What is wrong with a history, if anything.
-pub fn first_wrong(level: Level, history: &[Transaction]) -> Option<Anomaly> {
+pub fn first_wrong(level: Level, order: Order, history: &[Transaction]) -> Option<Anomaly> {
     let lists = match Lists::of(history) {
         Ok(lists) => lists,
         Err(anomaly) => return Some(anomaly),
@@ -124,7 +135,8 @@ pub fn first_wrong(level: Level, history: &[Transaction]) -> Option<Anomaly> {
         Err(anomaly) => return Some(anomaly),
     };
     let rule = if level == Level::RepeatableRead { Rule::Nonadjacent } else { Rule::Any };
-    let graph = Graph::new(nodes, &lists);
+    let order = if level == Level::ReadCommitted { order } else { Order::Total };
+    let graph = Graph::new(nodes, &lists, order);
     graph.has_cycle(rule).then(|| graph.explain(rule, history))
 }
 

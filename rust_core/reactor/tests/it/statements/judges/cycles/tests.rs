@@ -2,7 +2,7 @@
 
 use phantom_base::{Map, Random, SeededRandom};
 
-use super::{Fate, Kind, Level, List, Step, Transaction, first_wrong};
+use super::{Fate, Kind, Level, List, Order, Step, Transaction, first_wrong};
 
 const LEVELS: [Level; 3] = [Level::ReadCommitted, Level::RepeatableRead, Level::Serializable];
 
@@ -168,19 +168,32 @@ fn each_planted_anomaly_is_found_where_it_is_one() {
     let planted = [wrong_at_any_level(), wrong_at_some_levels(), wrong_in_time()].concat();
     for (name, kind, lowest, history) in planted {
         for level in LEVELS {
-            let found = first_wrong(level, &history);
+            let found = first_wrong(level, Order::Total, &history);
             let expected = (level >= lowest).then_some(kind);
             assert_eq!(found.as_ref().map(|it| it.kind), expected, "{name}: {level:?}: {found:#?}");
         }
     }
     for (name, _, level, mut history) in wrong_in_time() {
-        let found = first_wrong(level, &history).expect("it was found above");
+        let found = first_wrong(level, Order::Total, &history).expect("it was found above");
         assert!(found.is_of_time, "{name}: {found:#?}");
         for transaction in &mut history {
             (transaction.began, transaction.fate) = (1, Fate::Committed(9));
         }
-        assert_eq!(first_wrong(level, &history), None, "{name} is none without time");
+        assert_eq!(first_wrong(level, Order::Total, &history), None, "{name} is none without time");
     }
+}
+
+#[test]
+fn shards_may_reorder_only_commits_at_read_committed_that_a_concurrent_snapshot_sees() {
+    let is_wrong = |level, order, history: &[_]| first_wrong(level, order, history).is_some();
+    let mut history = in_turn(&[&[append(1, 1)], &[append(2, 2)], &[read(&[(1, &[]), (2, &[2])])]]);
+    assert!(is_wrong(Level::ReadCommitted, Order::Sharded, &history), "the read is stale");
+    history[2].began = 0;
+    assert!(!is_wrong(Level::ReadCommitted, Order::Sharded, &history));
+    assert!(is_wrong(Level::ReadCommitted, Order::Total, &history));
+    assert!(is_wrong(Level::RepeatableRead, Order::Sharded, &history));
+    let back = in_turn(&[&[append(1, 1)], &[read(&[(1, &[1])])], &[read(&[(1, &[])])]]);
+    assert!(is_wrong(Level::ReadCommitted, Order::Sharded, &with_fate(back, Fate::Unknown)));
 }
 
 /// A client of the database below, in a transaction.
@@ -324,7 +337,7 @@ fn each_level_shows_what_it_allows_and_nothing_else() {
         for seed in 0..300 {
             let history = true_history(level, seed);
             for judged in LEVELS {
-                let anomaly = first_wrong(judged, &history);
+                let anomaly = first_wrong(judged, Order::Total, &history);
                 let is_wrong = judged <= level && anomaly.is_some();
                 assert!(!is_wrong, "{level:?}, seed {seed}: {anomaly:#?}");
                 found.extend(anomaly.map(|it| it.kind));

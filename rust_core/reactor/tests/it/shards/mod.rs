@@ -1,0 +1,61 @@
+//! Distributed tables: the workloads of `statements` across shards, under the same drawn faults.
+//!
+//! ```text
+//! commits       one commit across shards, stopped at each of its steps
+//! transactions  the coordinator and the deadlock detector of these tests
+//! ```
+
+mod commits;
+pub mod transactions;
+
+use std::ops::Range;
+
+use phantom_base::{GroupId, marks};
+use phantom_sql::catalog::{Distribution, FIRST_SHARD_SET, Sharding};
+
+use crate::seeds;
+use crate::statements::scenario;
+
+const SEEDS: u64 = 300;
+/// Rare branches that the seeds must reach, taken together.
+const MARKS: [&str; 11] = [
+    "a_participants_reply_was_lost",
+    "a_prepared_part_is_aborted",
+    "a_prepared_part_is_recovered",
+    "a_new_leader_restores_prepared_parts",
+    "a_commit_is_left_to_recovery",
+    "a_deadlock_across_groups_is_broken",
+    "a_row_changed_under_a_spanning_statement",
+    "a_spanning_write_locks_its_groups_in_order",
+    "a_spanning_statement_looks_for_children_again",
+    "a_transaction_writes_intents",
+    "aborted_intents_are_forgotten",
+];
+
+/// The sets of a cluster with `count` shards.
+pub fn sets(count: u32) -> Range<u32> {
+    FIRST_SHARD_SET..FIRST_SHARD_SET + count
+}
+
+/// The group that holds a set.
+pub fn group_of(set: u32) -> GroupId {
+    GroupId(u64::from(set) + 1)
+}
+
+/// Distribution by the first column over `count` shards; local if there are none.
+pub fn distribution(count: u32) -> Distribution {
+    match count {
+        0 => Distribution::Local,
+        _ => Distribution::Hash(Sharding::new(1, FIRST_SHARD_SET, count)),
+    }
+}
+
+#[test]
+fn workloads_across_shards_show_no_anomaly_that_their_level_forbids() {
+    let run = |seed| scenario::run_with(seed, 2 + (seed % 3) as u32).1;
+    let (seeds, total) = seeds::run_all("across_shards", SEEDS, run);
+    let reached = MARKS.map(|name| (name, marks::count(name)));
+    println!("{} {total:?}\n{reached:?}", scenario::KINDS);
+    let is_enough = !scenario::is_little(seeds, &total) && reached.iter().all(|(_, n)| *n > 0);
+    assert!(seeds < SEEDS || is_enough, "too little happened: {total:?} {reached:?}");
+}
