@@ -49,7 +49,7 @@ impl Group {
 
     /// Raises the term, votes for itself and asks the others.
     pub(super) fn stand(&mut self, cx: &mut Context<'_>) {
-        assert_eq!(self.bound_to(cx), None, "{}: it has promised to help another (R10)", self.gid);
+        assert_eq!(self.bound_to(cx), None, "{}: a leader's supporter may not campaign", self.gid);
         self.term = self.term.next();
         self.vote = Some(self.me.replica);
         self.fortified = None;

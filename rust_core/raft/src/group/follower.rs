@@ -47,7 +47,7 @@ impl Group {
     /// Logs entries, the commit index that came with them first (R5).
     pub(super) fn append(&mut self, entries: &[Entry], commit: LogIndex, cx: &mut Context<'_>) {
         let (Some(head), Some(tail)) = (entries.first(), entries.last()) else { return };
-        assert!(head.index > self.commit, "{}: {} is committed (R3)", self.gid, head.index);
+        assert!(head.index > self.commit, "{}: truncates committed {}", self.gid, head.index);
         assert!(tail.term <= self.term, "{}: {:?} is of the future", self.gid, tail.position());
         let cuts = head.index <= self.log.last();
         if cuts {
