@@ -17,53 +17,54 @@ __all__ = [
 #: The version of the wheel.
 VERSION: str
 
-#: What this release can read that the first could not, a bit each.
+#: Feature bits: the formats added since the first release.
 FEATURES: int
 
-#: The version of PostgreSQL whose behaviour it has.
+#: The PostgreSQL version that nodes emulate.
 POSTGRES_VERSION: str
 
 def is_password(verifier: str, password: str) -> bool:
-    """Return whether a verifier of SCRAM is that of a password."""
+    """Return whether a password matches a SCRAM verifier."""
 
 def check_setting(name: str, value: str) -> None:
-    """Raise `CoreError` unless a session could set that."""
+    """Raise `CoreError` unless a session could set `name` to `value`."""
 
 class CoreError(Exception):
-    """An answer of the core: `args` are (SQLSTATE, message)."""
+    """An error from the core: `args` are (SQLSTATE, message)."""
 
 @final
 class NodeCore:
-    """Directories, and a node from its opening until a reactor has it."""
+    """Prepares data directories, and holds an open node until it is attached to a reactor."""
 
     @staticmethod
     def claim(directory: str, fresh: bytes) -> bytes:
-        """Return the name of a directory before it is formed; durable."""
+        """Return the name of an unformed directory, durably storing `fresh` if it has none."""
 
     @staticmethod
     def form(directory: str, formation: bytes, charter: bytes) -> None:
-        """Make a directory a node of a cluster, once in its life; durable on return.
+        """Initialise a directory as a node of a cluster, once only; durable on return.
 
-        `formation` is CBOR [cluster, node, [[node, name, address]..]]; `charter` is kept beside it.
+        `formation` is CBOR [cluster, node, [[node, name, address]..]]. `charter` is the bootstrap
+        record, which is stored with it.
         """
 
     @staticmethod
     def open(directory: str, settings: bytes, seed: int) -> NodeCore:
         """Open a formed directory: check its identity, replay the log, start the workers.
 
-        `settings` is CBOR [memory bytes, cores, sessions, SQL memory bytes, milliseconds of a slow
-        statement].
+        `settings` is CBOR [memory bytes, cores, sessions, SQL memory bytes, slow statement
+        threshold in milliseconds, network].
         """
 
     def identity(self) -> bytes:
-        """Return CBOR [cluster, node, incarnation, [[node, name, address]..], charter]."""
+        """Return CBOR [cluster, node, incarnation, [[node, name, address]..], bootstrap record]."""
 
     def placement(self) -> bytes:
-        """Return where rows are, as CBOR: [[colocation set, [[group, [node..]]..]]..]."""
+        """Return the placement of rows as CBOR [[colocation set, [[group, [node..]]..]]..]."""
 
 @final
 class Security:
-    """What is asked of connections, and what they are encrypted with."""
+    """The security policy for connections, and the TLS certificates."""
 
     def __new__(
         cls,
@@ -72,20 +73,21 @@ class Security:
         is_insecure: bool,
         distrusts_loopback: bool,
     ) -> Security:
-        """`files` are node.crt, node.key and ca.crt. Raises `CoreError` if they will not do."""
+        """`files` are node.crt, node.key and ca.crt. Raises `CoreError` if they are unusable."""
 
     def own(self) -> tuple[str, str, int] | None:
-        """Return the node and the cluster of the certificate, and when it ends (Unix time)."""
+        """Return the certificate's node name, cluster and expiry (Unix time)."""
 
     def left_s(self) -> int | None:
-        """Return how long the certificate is good yet, in seconds."""
+        """Return the seconds until the certificate expires."""
 
 @final
 class Reactor:
     """The sockets of a node and the thread that serves them.
 
-    Verbs are done in their order by that thread, and nothing waits for them; what they name may be
-    gone by then, and then they are nothing. Ends of what has a token are events `ended`.
+    The thread runs commands in order, and the caller does not wait for them. A command whose target
+    no longer exists is ignored. A command with a token completes with an `ended` event (a dial,
+    with `answer` or `dial_failed`).
     """
 
     @staticmethod
@@ -97,20 +99,21 @@ class Reactor:
         security: Security,
         seed: int,
     ) -> Reactor:
-        """Start the thread with listening sockets, by descriptor, which are its own from now on.
+        """Start the thread, which takes ownership of the listening sockets.
 
-        `doors` are those of peers, clients, readers and operators; `slots` the connections at once,
-        of peers, of clients and readers, and of operators. Clients are not let in yet.
+        `doors` holds the listeners' file descriptors for peers, clients, readers and operators.
+        `slots` holds the connection limits for peers, for clients and readers together, and for
+        operators. Clients are served only after `open_clients`.
         """
 
     def attach(self, core: NodeCore) -> None:
-        """Give it an open node."""
+        """Hand an open node over to the thread."""
 
     def secure(self, security: Security) -> None:
-        """Say what is asked of connections from now on."""
+        """Apply a security policy to new connections."""
 
     def wakefd(self) -> int:
-        """Return a file descriptor that is readable while there are events, or at the end."""
+        """Return a file descriptor that is readable while events wait, or once the thread ends."""
 
     def take_events(self, limit: int = 256) -> list[tuple[object, ...]]:
         """Return the oldest events, each a tuple that begins with its kind.
@@ -119,13 +122,15 @@ class Reactor:
         `session`, session, event, kind, CBOR | `session_gone`, session | `first`, connection,
         address, certified, message | `answer`, token, connection, certified, message |
         `dial_failed`, token, why |
-        `link_up`, peer, link | `link_down`, peer, link, why | `door_full`, door | `accept_failed`,
-        door, why | `clients_gone` | `slow_turn`, ms, parts. Doors are numbered peers first.
+        `link_up`, peer, link | `link_down`, peer, link, why | `door_full`, listener |
+        `accept_failed`, listener, why | `clients_gone` | `slow_turn`, ms, parts |
         `http`, connection, address, trust, its role or reason, method, path, query, headers, body.
+
+        Listeners are numbered in the order given to `start`.
         """
 
     def check(self) -> None:
-        """Raise what has ended the thread, if something has: `CoreError`."""
+        """Raise the `CoreError` that ended the thread, if any."""
 
     def status(self) -> bytes:
         """Return CBOR: a map for each group, with its replicas as far as they are known."""
@@ -143,7 +148,10 @@ class Reactor:
         """Return the hybrid clock."""
 
     def resume(self, session: int, event: int, outcome: bytes) -> None:
-        """Answer an event. CBOR [0, plan bytes] | [1, notices] | [2, error fields]."""
+        """Answer a session's request.
+
+        `outcome` is CBOR [0, plan bytes] | [1, changed objects, notices] | [2, error fields].
+        """
 
     def read_rows(self, token: int, group: int, spans: bytes) -> None:
         """Read rows at a group's leader. `spans` is CBOR [[relation, key columns | null]..]."""
@@ -152,14 +160,14 @@ class Reactor:
         """Write rows in one entry.
 
         `writes` is CBOR [[relation, key columns, value | null, version seen | null]..]; version 0
-        is "no row", null is "whatever it is".
+        is "no row", null is "any version".
         """
 
     def barrier(self, token: int, group: int) -> None:
         """Ask for a read barrier."""
 
     def run(self, token: int, text: str) -> None:
-        """Run a statement as the first role, in a session of its own."""
+        """Run a statement as the bootstrap superuser, in a session of its own."""
 
     def commit(self, number: int, commands: bytes) -> None:
         """Carry out commands for a commit across shards: CBOR [[action, [group..]]..]."""
@@ -180,10 +188,13 @@ class Reactor:
         """
 
     def role(self, token: int, name: str, whence: str) -> None:
-        """Ask for a role: ends with [OID or 0, verifier, is a superuser, [roles it acts for..]]."""
+        """Look up a role.
+
+        Ends with [OID or 0, verifier, is a superuser, [roles whose privileges it has..]].
+        """
 
     def look(self, token: int) -> None:
-        """End at once: what is shown then is not older than this call."""
+        """End at once; the snapshot of the node's state is then at least as new as this call."""
 
     def distributed_tables(self, token: int) -> None:
         """List the distributed and reference tables of all databases."""
@@ -195,19 +206,19 @@ class Reactor:
         """Begin elections."""
 
     def leave(self, token: int, group: int, heir: int) -> None:
-        """Hand leadership over once `heir` misses nothing; 0 is any member.
+        """Transfer leadership once the target `heir` has caught up; 0 is any member.
 
-        Ends with false if the group is not led here, or nobody could lead it.
+        Ends with false if this node does not lead the group, or if no member can take over.
         """
 
     def control(self, peer: int, message: bytes) -> None:
         """Send a message to a peer's control plane."""
 
     def dial(self, token: int, to: str, message: bytes) -> None:
-        """Connect to a numeric address and say a message; the answer is an event."""
+        """Connect to a numeric address and send a message; the reply is an event."""
 
     def say_last(self, conn: int, message: bytes) -> None:
-        """Say a message on a connection that is no link, and close it then."""
+        """Send a last message on a connection that is not part of a link, then close it."""
 
     def adopt(
         self,
@@ -217,31 +228,31 @@ class Reactor:
         stream: int,
         message: bytes | None = None,
     ) -> None:
-        """Make a connection a stream of a link, and say a message first.
+        """Make a connection a stream of a link, sending `message` first if it is given.
 
-        `peer` is its number, the count of its starts, and the features of its release.
+        `peer` is (node id, incarnation, feature bits).
         """
 
     def close(self, conn: int) -> None:
-        """Close a connection that is no client's."""
+        """Close a connection other than a client's."""
 
     def finish_links(self) -> None:
-        """Send peers what waits for them, and then the end."""
+        """Flush and half-close all links."""
 
     def respond(self, conn: int, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
-        """Answer an event `http`."""
+        """Answer an `http` event."""
 
     def describe(self, profile: bytes) -> None:
-        """Say what the core cannot know of its node: CBOR of `phantomdb.core.profile.Profile`."""
+        """Replace the node's profile: CBOR of `phantomdb.core.profile.Profile`."""
 
     def open_clients(self) -> None:
         """Serve clients from now on."""
 
     def drain(self, grace_s: float) -> None:
-        """Close the doors of clients; sessions end once they are idle, and all after so long."""
+        """Close the client listeners. End sessions once idle, and the rest after `grace_s`."""
 
     def stop(self, patience_s: float) -> None:
         """Close all sockets, step down, sync, stop the workers. Nothing may be called afterwards.
 
-        Raises `CoreError` 58030 if the disk has not answered after `patience_s` seconds.
+        Raises `CoreError` 58030 if the disk has not responded after `patience_s` seconds.
         """

@@ -1,7 +1,7 @@
-"""The only door to the Rust extension: events and verbs, completions by token, errors.
+"""The only interface to the Rust extension: commands, events, replies and errors.
 
-Batches cross it, rows do not: bytes, ints and lists of them. What the core answers with an error is
-raised here as a `PhantomError`.
+Data crosses it in batches (bytes, ints and lists of them), never row by row. Errors from the core
+are raised as `PhantomError`.
 """
 
 from phantomdb.core.node import Node, claim

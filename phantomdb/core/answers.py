@@ -1,15 +1,15 @@
-"""Errors of the extension, raised as ours."""
+"""Converts the extension's errors to `PhantomError`."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from phantomdb import _core  # noqa: TID251 - this package is its door
+from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.base.errors import Corrupted, DiskFailed, PhantomError, by_sqlstate
 
 
 @contextmanager
 def answers() -> Iterator[None]:
-    """Raise what the extension raises as the `PhantomError` of its SQLSTATE."""
+    """Re-raise a `CoreError` as the `PhantomError` for its SQLSTATE."""
     try:
         yield
     except _core.CoreError as error:
@@ -18,7 +18,7 @@ def answers() -> Iterator[None]:
 
 @contextmanager
 def ends() -> Iterator[None]:
-    """Raise why a core has ended: `Corrupted`, or `DiskFailed` for a disk that took no bytes."""
+    """Re-raise a fatal `CoreError` as `Corrupted` if it reports corruption, else `DiskFailed`."""
     try:
         yield
     except _core.CoreError as error:

@@ -1,4 +1,4 @@
-"""What the core counts that is no single number (`rust_core/node/src/core/counts.rs`)."""
+"""The core's latency histograms and error counts (`rust_core/node/src/core/counts.rs`)."""
 
 import math
 from collections.abc import Mapping
@@ -10,26 +10,26 @@ import cbor2
 
 @dataclass(frozen=True, slots=True)
 class Histogram:
-    """Durations since the node's start."""
+    """A cumulative histogram of durations since the node started."""
 
-    #: By each bound in seconds, how many took at most that; the last bound is infinite.
+    #: Upper bound in seconds to the count of durations within it. The last bound is infinite.
     within: Mapping[float, int]
     sum_s: float
 
 
 @dataclass(frozen=True, slots=True)
 class Distributions:
-    """All of them."""
+    """A node's statement latencies, log sync latencies and error counts."""
 
     statements: Histogram
-    #: From when something is wanted durable to the end of its sync.
+    #: The time from a request for durability to the end of its sync.
     syncs: Histogram
-    #: Errors that clients were told, by SQLSTATE.
+    #: Counts of the errors sent to clients, by SQLSTATE.
     errors: Mapping[str, int]
 
     @classmethod
     def decode(cls, encoded: bytes) -> Self:
-        """Read what the core says."""
+        """Decode the core's CBOR."""
         statements, syncs, errors = cbor2.loads(encoded)
         return cls(_histogram(*statements), _histogram(*syncs), errors)
 

@@ -1,9 +1,9 @@
-"""What a node's reactor tells: each event as a value, whoever it is for.
+"""The events that a node's reactor sends to the control plane, and their decoding.
 
-It comes as a tuple that begins with its kind (`rust_core/py/src/reactor.rs`); what happened in the
-core is CBOR within it (`encode_event`, `encode_disk` and `encode_clock` in
-`rust_core/node/src/control.rs`, `encode` in `rust_core/node/src/session/slow.rs`). Both are of one
-wheel, so a kind that is not known here is a bug.
+An event arrives as a tuple that begins with its kind (`rust_core/py/src/reactor.rs`). Events of the
+core carry CBOR inside that tuple (`encode_event`, `encode_disk` and `encode_clock` in
+`rust_core/node/src/control.rs`, `encode` in `rust_core/node/src/session/slow.rs`). Both sides ship
+in one wheel, so an unknown kind is a bug.
 """
 
 from dataclasses import dataclass, field
@@ -17,14 +17,14 @@ from phantomdb.core.session_events import SessionEvent, decode_session_event
 
 @dataclass(frozen=True, slots=True)
 class ElectionDue:
-    """Groups whose election timer has run out: somebody should campaign."""
+    """The election timer of these groups has expired, so a campaign is due."""
 
     groups: tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class BecameLeader:
-    """A group is led here now."""
+    """A group elected this node as its leader."""
 
     group: int
     term: int
@@ -32,7 +32,7 @@ class BecameLeader:
 
 @dataclass(frozen=True, slots=True)
 class LostLeadership:
-    """A group is led here no longer; `why` is the core's word for it."""
+    """A group is no longer led by this node; `why` is the core's name for the reason."""
 
     group: int
     term: int
@@ -41,7 +41,7 @@ class LostLeadership:
 
 @dataclass(frozen=True, slots=True)
 class MemberTooFarBehind:
-    """A member misses what is before `first`, and no log has it any more."""
+    """A member needs entries before index `first`, which the log no longer holds."""
 
     group: int
     node: int
@@ -50,7 +50,10 @@ class MemberTooFarBehind:
 
 @dataclass(frozen=True, slots=True)
 class DiskChanged:
-    """The disk has changed its `room`: `enough`, `short`, `scarce` or `none`; sizes in bytes."""
+    """The disk's free space reached another level.
+
+    `room` is the level: `enough`, `short`, `scarce` or `none`. Sizes are in bytes.
+    """
 
     room: str
     free: int
@@ -60,7 +63,11 @@ class DiskChanged:
 
 @dataclass(frozen=True, slots=True)
 class ClockChanged:
-    """A step of the clock: `what` is `starts`, `asks`, `waits`, `settled` or `forward`."""
+    """The hybrid clock paused, resumed or jumped.
+
+    `what` is `starts`, `asks` or `waits` for a pause, `settled` for its end, or `forward` for a
+    jump. `ms` is the length of the wait or the jump, or 0.
+    """
 
     what: str
     ms: int
@@ -68,10 +75,10 @@ class ClockChanged:
 
 @dataclass(frozen=True, slots=True)
 class SlowStatement:
-    """A statement that took as long as `--slow-statement-ms` says, and what it waited for.
+    """A statement took at least `--slow-statement-ms`; `waited_ms` breaks down its waits.
 
-    `session` is the process id that its client knows; `statement` is the beginning of its text;
-    `sqlstate` is empty where it did not fail.
+    `session` is the process id that the client sees. `statement` is the beginning of the text.
+    `sqlstate` is empty if the statement succeeded.
     """
 
     ms: int
@@ -88,7 +95,7 @@ class SlowStatement:
 
 @dataclass(frozen=True, slots=True)
 class SlowStatementsLeftOut:
-    """So many more statements were slow in a second than are told of."""
+    """The number of slow statements that exceeded the limit on reports per second."""
 
     count: int
 
@@ -100,7 +107,7 @@ class ShardsAllocated:
 
 @dataclass(frozen=True, slots=True)
 class TablesLeft:
-    """A session has ended that may have left temporary tables."""
+    """A session ended and may have left temporary tables behind."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,28 +138,28 @@ class LongLockWait:
 
 @dataclass(frozen=True, slots=True)
 class SupportWithdrawn:
-    """A peer has not asked in time, and this node counts on it no more."""
+    """A peer did not renew its lease in time, so this node withdrew its support."""
 
     peer: int
 
 
 @dataclass(frozen=True, slots=True)
 class LeaderLost:
-    """With that these groups have lost the leader that this node followed."""
+    """These groups lost their leader because this node withdrew its support."""
 
     groups: tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class NetworkChanged:
-    """Durations are those of another network from now on, as a member has told."""
+    """The node switched to the timeouts of another kind of network, as a member reported."""
 
     network: Network
 
 
 @dataclass(frozen=True, slots=True)
 class ControlReceived:
-    """A message of a peer's control plane, not read yet: a peer may send anything."""
+    """A message from a peer's control plane, not yet decoded or validated."""
 
     peer: int
     message: bytes
@@ -160,7 +167,7 @@ class ControlReceived:
 
 @dataclass(frozen=True, slots=True)
 class SessionWants:
-    """A session wants something decided."""
+    """A session requests a decision from the control plane."""
 
     session: int
     wanted: SessionEvent
@@ -168,9 +175,10 @@ class SessionWants:
 
 @dataclass(frozen=True, slots=True)
 class FirstHeard:
-    """The first message of a connection at the peer door, not read yet, and whence it comes.
+    """The first message on a connection to the peer listener, not yet decoded.
 
-    `certified` is the node that its certificate names; none where nothing is encrypted.
+    `whence` is the remote address. `certified` is the node named in the remote certificate, or
+    `None` without TLS.
     """
 
     connection: int
@@ -181,10 +189,11 @@ class FirstHeard:
 
 @dataclass(frozen=True, slots=True)
 class HttpRequest:
-    """A request at the admin door that is no health check; names of headers are in lower case.
+    """A request to the admin API, other than a health check. Header names are in lower case.
 
-    `trust` is what its connection tells: `anyone` is trusted, it is `certified` as the role in
-    `said`, it is `encrypted`, or `nobody` may log in there, for the reason in `said`.
+    `trust` says how the connection authenticates: `anyone` (trusted as it is), `certified` (a
+    certificate names the role in `said`), `encrypted` (TLS only), or `nobody` (logins are refused,
+    for the reason in `said`).
     """
 
     connection: int
@@ -200,7 +209,7 @@ class HttpRequest:
 
 @dataclass(frozen=True, slots=True)
 class Distrusted:
-    """A handshake with a node failed that this one has dialled, or that came to it."""
+    """A handshake with a node failed; `dialled` is true if this node opened the connection."""
 
     address: str
     dialled: bool
@@ -217,7 +226,7 @@ class LinkUp:
 
 @dataclass(frozen=True, slots=True)
 class LinkDown:
-    """A link is down, or what should have become one has come to nothing."""
+    """A link to a peer went down, or could not be established."""
 
     peer: int
     link: bytes
@@ -226,14 +235,14 @@ class LinkDown:
 
 @dataclass(frozen=True, slots=True)
 class DoorFull:
-    """A door, by its place among those that were opened, has no room for more connections."""
+    """A listener reached its connection limit; `door` is its index among all listeners."""
 
     door: int
 
 
 @dataclass(frozen=True, slots=True)
 class AcceptFailed:
-    """A door could not take a connection just now."""
+    """A listener failed to accept a connection; `door` is its index among all listeners."""
 
     door: int
     why: str
@@ -241,12 +250,12 @@ class AcceptFailed:
 
 @dataclass(frozen=True, slots=True)
 class ClientsGone:
-    """The doors of clients are closed, and none is left."""
+    """The client listeners are closed and the last client has disconnected."""
 
 
 @dataclass(frozen=True, slots=True)
 class SlowTurn:
-    """A turn of the reactor took so many milliseconds, and which of its parts."""
+    """An iteration of the reactor's loop took `ms` milliseconds; `took` breaks that down."""
 
     ms: int
     took: str
@@ -254,7 +263,7 @@ class SlowTurn:
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """The end of what was asked for under a token: CBOR."""
+    """The command submitted with `token` has completed; `outcome` is CBOR."""
 
     token: int
     outcome: bytes
@@ -262,9 +271,9 @@ class Ended:
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """Who was dialled has answered; the connection waits for what becomes of it.
+    """A dialled node has replied. The connection stays open until it is adopted or closed.
 
-    `certified` is the node that its certificate names; none where nothing is encrypted.
+    `certified` is the node named in the remote certificate, or `None` without TLS.
     """
 
     token: int
@@ -275,14 +284,14 @@ class Answered:
 
 @dataclass(frozen=True, slots=True)
 class DialFailed:
-    """Nobody answers there, or not in time; or the two do not believe each other (`is_refused`)."""
+    """A dial failed or timed out; `is_refused` means that authentication failed."""
 
     token: int
     why: str
     is_refused: bool = False
 
 
-#: What ends a wait.
+#: The events that complete a command with a token.
 Reply = Ended | Answered | DialFailed
 
 Event = (
@@ -316,9 +325,9 @@ Event = (
 )
 
 
-def decode_event(told: tuple[Any, ...]) -> Event | Reply:
-    """Read one."""
-    kind, *fields = told
+def decode_event(raw: tuple[Any, ...]) -> Event | Reply:
+    """Decode one of the tuples that `take_events` returns."""
+    kind, *fields = raw
     match kind:
         case "session":
             session, *wanted = fields

@@ -1,9 +1,9 @@
-"""`Node`: the core of a formed directory, served by a reactor: what it is, shows and does.
+"""`Node`: the state and the commands of an open data directory, which a reactor serves.
 
-What it shows is as of a moment ago, and at least as new as whatever was answered before; nobody
-waits for it.
+Methods that read state do not wait. They return a recent snapshot, at least as new as any reply
+received before the call.
 
-Cancelling a wait for rows forgets the answer. A write that was cancelled may still happen.
+Cancelling a wait discards the reply. A cancelled write may still be applied.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,7 +13,7 @@ from typing import Any, cast
 
 import cbor2
 
-from phantomdb import _core  # noqa: TID251 - this package is its door
+from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.base.errors import NotFormed, PhantomError, Refused, Remark
 from phantomdb.base.settings import Network
 from phantomdb.base.world import World
@@ -26,9 +26,9 @@ from phantomdb.core.status import GroupStatus, LockWait, decode_status
 
 
 def claim(directory: str, fresh: bytes) -> bytes:
-    """Return the name of a directory before it is formed: `fresh`, or the one it was given first.
+    """Return the name of a directory that is not yet formed, storing `fresh` if it has none.
 
-    Durable on return. Raises `PhantomError` if the directory cannot be made or read.
+    The name is durable on return. Raises `PhantomError` if the directory cannot be created or read.
     """
     with answers():
         return bytes(_core.NodeCore.claim(directory, fresh))
@@ -36,9 +36,10 @@ def claim(directory: str, fresh: bytes) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class TemporarySchema:
-    """A schema of temporary tables: of a session of which life of which node.
+    """A session's schema of temporary tables; `life` is the incarnation of the session's node.
 
-    Whether the session `lives` is known of this life of this node alone.
+    `lives` says whether the session is still open. It is known only for the current incarnation of
+    this node.
     """
 
     name: str
@@ -51,19 +52,19 @@ class Node:
     """The core of one node."""
 
     def __init__(self, reactor: Reactor, identity: bytes, placement: bytes) -> None:
-        """`identity` and `placement` are as the core writes them."""
+        """`identity` and `placement` are CBOR, from the `NodeCore` methods of those names."""
         self._reactor = reactor
         self._core = reactor.core
-        cluster, node, incarnation, members, charter = cbor2.loads(identity)
+        cluster, node, incarnation, members, bootstrap_record = cbor2.loads(identity)
         self.cluster: int = cluster
         self.id: int = node
         self.incarnation: int = incarnation
         #: Node id to (name, peer address).
         self.members: dict[int, tuple[str, str]] = {n: (name, at) for n, name, at in members}
-        #: The message that founded the cluster; empty if the directory holds none.
-        self.charter: bytes = charter
-        #: The last status as the core wrote it, and decoded. It is read often and, when idle,
-        #: never changes; decoding costs time for each group.
+        #: The bootstrap record: the message that formed the cluster. Empty if none is stored.
+        self.charter: bytes = bootstrap_record
+        #: The last status, encoded and decoded. Cached because it is read often, is constant
+        #: on an idle node, and takes time to decode for each group.
         self._status: tuple[bytes, list[GroupStatus]] = (b"", [])
         #: Colocation set to the group that holds its rows.
         self.groups: dict[int, int] = {of: group for of, [[group, _]] in cbor2.loads(placement)}
@@ -77,9 +78,10 @@ class Node:
         *,
         charter: bytes,
     ) -> None:
-        """Make a directory a node of a cluster, once in its life; durable on return.
+        """Initialise a directory as a node of a cluster, once only; durable on return.
 
-        `members` are (node id, name, peer address); `charter` is kept beside them.
+        `members` are (node id, name, peer address). `charter` is the bootstrap record, which is
+        stored with them.
         """
         with answers():
             formation = cbor2.dumps([cluster, node, [list(member) for member in members]])
@@ -99,12 +101,13 @@ class Node:
         network: Network,
         slow_statement_ms: int = 0,
     ) -> "Node":
-        """Open a formed directory, which replays its log, and give it to the reactor.
+        """Open a formed directory, replay its log, and attach the core to the reactor.
 
-        The engine has `memory_bytes`, and all statements together `sql_memory_bytes`. Of statements
-        that take `slow_statement_ms` or longer it tells by events; of none for 0.
+        `memory_bytes` is the storage engine's budget, and `sql_memory_bytes` is shared by all
+        statements. A statement that takes `slow_statement_ms` or longer is reported as an event; 0
+        turns that off.
 
-        Raises `NotFormed`, `InUse`, `Corrupted`.
+        Raises `NotFormed`, `InUse` or `Corrupted`.
         """
         seed = int.from_bytes(world.random.randbytes(8), "big")
         with answers():
@@ -128,25 +131,25 @@ class Node:
             reactor.core.attach(core)
         return node
 
-    # What it shows.
+    # State.
 
     def hlc(self) -> int:
         """Return the hybrid clock."""
         return self._core.hlc()
 
     def now(self) -> datetime:
-        """Return the wall clock's time: that clock stands still while all nodes are down."""
+        """Return the wall clock's time. The hybrid clock stands still while all nodes are down."""
         return datetime.fromtimestamp(self.stats()["wall_clock_ms"] / 1_000, UTC)
 
     def status(self) -> list[GroupStatus]:
-        """Return what is known of each group."""
+        """Return the status of every group."""
         encoded = self._core.status()
         if encoded != self._status[0]:
             self._status = encoded, decode_status(encoded)
         return list(self._status[1])
 
     def group(self, number: int) -> GroupStatus:
-        """Return what is known of one."""
+        """Return the status of one group."""
         return next(group for group in self.status() if group.id == number)
 
     def stats(self) -> dict[str, int]:
@@ -154,7 +157,7 @@ class Node:
         return dict(cbor2.loads(self._core.stats())) | self._core.counters()
 
     def distributions(self) -> Distributions:
-        """Return how long things took, and which errors there were."""
+        """Return the latency histograms and the error counts."""
         return Distributions.decode(self._core.distributions())
 
     def led(self) -> list[int]:
@@ -162,7 +165,7 @@ class Node:
         return [group.id for group in self.status() if group.leader == self.id]
 
     async def look(self) -> None:
-        """Wait until what the node shows is not older than this call."""
+        """Wait until the snapshot of the node's state is at least as new as this call."""
         await self._reactor.ask(self._core.look)
 
     # Groups.
@@ -172,20 +175,21 @@ class Node:
         self._core.add_group(group)
 
     def campaign(self, groups: Sequence[int]) -> None:
-        """Begin elections; where that is not possible, nothing happens."""
+        """Start elections in these groups, skipping any where this node cannot campaign."""
         self._core.campaign(list(groups))
 
     async def leave(self, group: int, heir: int = 0) -> bool:
-        """Hand leadership of a group over as soon as `heir` misses nothing; 0 is any member.
+        """Transfer leadership of a group once the target `heir` has caught up; 0 is any member.
 
-        Nothing is proposed in it until then. False if it is not led here, or nobody could lead it.
+        The group proposes nothing meanwhile. Returns false if this node does not lead the group, or
+        if no member can take over.
         """
         return bool(await self._reactor.ask(lambda token: self._core.leave(token, group, heir)))
 
     # Other nodes.
 
     def send_control(self, peer: int, message: bytes) -> None:
-        """Send a message of the control plane; it is lost if the peer is away."""
+        """Send a message to a peer's control plane. It is dropped if the peer is unreachable."""
         self._core.control(peer, message)
 
     # Rows of system tables.
@@ -204,21 +208,21 @@ class Node:
         return [[Row(*row) for row in rows] for rows in cast("list[list[Any]]", found)]
 
     async def write_rows(self, group: int, writes: Sequence[RowWrite]) -> int:
-        """Write rows in one entry and return its commit timestamp.
+        """Write rows in one log entry and return its commit timestamp.
 
-        Raises `Conflict` if a key's version is not the one seen, `UnknownOutcome` if leadership
-        went first, `NoLeader` after 10 s without one.
+        Raises `Conflict` if a row's version differs from `seen`, `UnknownOutcome` if leadership was
+        lost before the commit, and `NoLeader` after 10 s without a leader.
         """
         encoded = cbor2.dumps([[w.relation, w.key, w.value, w.seen] for w in writes])
         at = await self._reactor.ask(lambda token: self._core.write_rows(token, group, encoded))
         return cast("int", at)
 
-    # Statements of the node itself.
+    # Internal statements.
 
     async def run(self, statement: str) -> None:
-        """Run a statement as the first role. Raises what it answers.
+        """Run a statement as the bootstrap superuser, and raise its error if it fails.
 
-        Cancelled, it may still happen.
+        The statement may still take effect after cancellation.
         """
         await self._reactor.ask(lambda token: self._core.run(token, statement))
 
@@ -233,7 +237,7 @@ class Node:
         return [(database, table) for database, table in cbor2.loads(cast("bytes", found))]
 
     async def role(self, name: str, whence: str) -> KnownRole:
-        """Return what this node knows of a role that somebody from there wants to be."""
+        """Look up a role in this node's catalog, for a login from the address `whence`."""
         found = await self._reactor.ask(lambda token: self._core.role(token, name, whence))
         return KnownRole(*cast("list[Any]", found))
 
@@ -272,16 +276,16 @@ class Node:
         objects: Mapping[int, bytes | None],
         remarks: Sequence[Remark],
     ) -> None:
-        """Answer a `SchemaWanted`: new descriptors by OID, `None` for what goes."""
-        notices = [_told(remark) for remark in remarks]
+        """Answer a `SchemaWanted` with new descriptors by OID; `None` drops the object."""
+        notices = [_fields(remark) for remark in remarks]
         changed = [[oid, it] for oid, it in objects.items()]
         self._core.resume(session, event, cbor2.dumps([1, changed, notices]))
 
     def fail_session(self, session: int, event: int, error: PhantomError) -> None:
-        """Answer an event that could not be carried out."""
-        self._core.resume(session, event, cbor2.dumps([2, _told(error)]))
+        """Answer a session's request with an error."""
+        self._core.resume(session, event, cbor2.dumps([2, _fields(error)]))
 
 
-def _told(what: PhantomError | Remark) -> list[str]:
+def _fields(what: PhantomError | Remark) -> list[str]:
     """Return the fields of an error or notice."""
     return [what.sqlstate, what.message, what.hint, *([what.detail] if what.detail else [])]

@@ -1,21 +1,21 @@
-"""What the control plane says of its node: health checks and sessions are answered from it.
+"""The control plane's description of its node, used by the core for health checks and sessions.
 
-The core reads these fields in their order (`rust_core/node/src/health/mod.rs`).
+The core decodes these fields by position (`rust_core/node/src/health/mod.rs`).
 """
 
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from phantomdb import _core  # noqa: TID251 - this package is its door
+from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.core.answers import answers
 
 _MAJOR, _MINOR = map(int, _core.POSTGRES_VERSION.split("."))
-#: The version of PostgreSQL whose behaviour nodes have, as `server_version_num` says it.
+#: The PostgreSQL version that nodes emulate, in the format of `server_version_num`.
 SERVER_VERSION = _MAJOR * 10_000 + _MINOR
 
 
 class Lag(NamedTuple):
-    """What a node misses: bytes of entries, and how old what it has may be."""
+    """A node's replication lag, in bytes of log entries and in milliseconds."""
 
     size_bytes: int
     ms: int
@@ -45,22 +45,22 @@ class ShownNode(NamedTuple):
 
 
 class Profile(NamedTuple):
-    """All of it; `phase` is `starting`, `serving` or `stopping`."""
+    """The whole description; `phase` is `starting`, `serving` or `stopping`."""
 
     phase: str
-    #: What its start waits for, as a string of JSON; or nothing.
+    #: The reason that startup is waiting, as a JSON string; empty if there is none.
     why: str
-    #: Members of an object of JSON, each behind a comma.
+    #: Members of a JSON object, each preceded by a comma.
     description: str
     tags: Sequence[tuple[str, str]] = ()
     lag: Lag | None = None
     others: Sequence[Other] = ()
-    #: What all sessions begin with.
+    #: The initial settings of every session.
     settings: Sequence[tuple[str, str]] = ()
     members: Sequence[ShownNode] = ()
 
 
 def check_setting(name: str, value: str) -> None:
-    """Raise what a session is told that sets this, if anything."""
+    """Raise the error that a session would get for setting `name` to `value`, if any."""
     with answers():
         _core.check_setting(name, value)

@@ -1,10 +1,11 @@
-"""`Reactor`: the thread that has a node's sockets, as far as Python speaks with it.
+"""`Reactor`: Python's handle on the thread that serves a node's sockets.
 
-Bytes of clients and peers never come here. What is to be decided comes as an event, which one task
-takes (`run`) and hands on; what is wanted goes as a verb, and nothing waits for it to be done.
-Where an answer is wanted, the verb carries a token, and the answer is an event too.
+Client and replication traffic never reaches Python. The thread sends events for the control plane
+to decide, and one task (`run`) dispatches them. Python sends commands without waiting for them. A
+command that needs a reply carries a token, and the reply arrives as an event.
 
-It starts before the node is formed, with the peer door open, and serves clients once it is told to.
+The reactor starts before the node is formed, with the peer listener open. It serves clients after
+`open_clients`.
 """
 
 from collections.abc import Callable, Sequence
@@ -12,7 +13,7 @@ from dataclasses import dataclass
 
 import cbor2
 
-from phantomdb import _core  # noqa: TID251 - this package is its door
+from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.base.errors import PhantomError, by_sqlstate
 from phantomdb.base.settings import Limits, Slots
 from phantomdb.base.world import Address, World
@@ -29,21 +30,21 @@ from phantomdb.core.profile import Profile
 from phantomdb.core.replies import Replies
 from phantomdb.core.security import Security
 
-#: What this release can read that the first could not, a bit each; part of every handshake.
+#: Feature bits: the formats added since the first release. Sent in every handshake.
 FEATURES: int = _core.FEATURES
 
 
 class NobodyAnswers(OSError):
-    """A dial came to nothing."""
+    """A dial failed or timed out."""
 
 
 class HandshakeFailed(NobodyAnswers):
-    """Somebody is there, and one of the two does not believe who the other is."""
+    """The remote node was reached, but one side could not authenticate the other."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stream:
-    """A connection that becomes a stream of a link, and whose."""
+    """A connection to adopt as one stream of a link, with the identity of its peer."""
 
     connection: int
     peer: int
@@ -60,9 +61,9 @@ class Reactor:
         self._core = core
         self._world = world
         self._replies = Replies(self._clear_up)
-        #: Whether the node has ended itself: nothing that is not acknowledged is certain.
+        #: Whether the core stopped on a fatal error. Unacknowledged writes may be lost.
         self.has_failed = False
-        #: Told of everything that nobody waits for by a token.
+        #: Called with every event that is not the reply to a command.
         self.on_event: Callable[[Event], None] = lambda _event: None
 
     @classmethod
@@ -75,16 +76,17 @@ class Reactor:
         *,
         doors: list[list[int]],
     ) -> "Reactor":
-        """Start the thread with listening sockets, which are its own from now on.
+        """Start the thread, which takes ownership of the listening sockets.
 
-        `doors` are those of peers, of clients, of readers and of operators.
+        `doors` holds the listeners' file descriptors in four lists: for peers, clients, readers and
+        operators.
         """
         seed = int.from_bytes(world.random.randbytes(8), "big")
-        room = (slots.peer, slots.pg, slots.admin)
+        connections_max = (slots.peer, slots.pg, slots.admin)
         with answers():
             core = _core.Reactor.start(
                 doors,
-                room,
+                connections_max,
                 limits.startup_s,
                 limits.handshake_s,
                 security.core,
@@ -93,16 +95,16 @@ class Reactor:
         return cls(core, world)
 
     def secure(self, security: Security) -> None:
-        """Ask this of connections from now on; those that are there keep what they have."""
+        """Apply a security policy to new connections. Open connections are not affected."""
         self._core.secure(security.core)
 
     async def run(self) -> None:
-        """Hand events on for ever; raises what has ended the node."""
+        """Dispatch events until cancelled. If the core fails, raise its error."""
         wake = self._core.wakefd()
         while True:
             await self._world.wait_readable(wake)
-            for told in self._core.take_events():
-                event = decode_event(told)
+            for raw in self._core.take_events():
+                event = decode_event(raw)
                 if isinstance(event, Reply):
                     self._replies.put(event)
                 else:
@@ -115,10 +117,10 @@ class Reactor:
                 raise
 
     def stop(self, patience_s: float) -> None:
-        """Close all sockets and the core; what has failed is left to the process's end.
+        """Close all sockets and the core. After a failure, leave that to the process's exit.
 
-        Raises `DiskFailed` if the last sync fails, or has not ended after `patience_s` seconds:
-        what was acknowledged holds all the same.
+        Raises `DiskFailed` if the last sync fails or takes more than `patience_s` seconds.
+        Acknowledged writes are durable even then.
         """
         if not self.has_failed:
             with ends():
@@ -128,13 +130,13 @@ class Reactor:
 
     @property
     def core(self) -> "_core.Reactor":
-        """The verbs of the core, for `Node`."""
+        """The extension's reactor, to which `Node` sends its commands."""
         return self._core
 
     async def ask(self, submit: Callable[[int], None]) -> object:
-        """Submit something under a token and return what came of it; raises `PhantomError`."""
+        """Submit a command with a token and return its result, or raise its `PhantomError`."""
         reply = await self._replies.ask(submit)
-        assert isinstance(reply, Ended), f"{reply} ends no question"
+        assert isinstance(reply, Ended), f"{reply} is not the result of a command"
         ok, value = cbor2.loads(reply.outcome)
         if ok:
             return value
@@ -143,18 +145,17 @@ class Reactor:
     # Connections between nodes.
 
     async def dial(self, to: Address, message: bytes) -> Answered:
-        """Connect to a numeric address, say a first message, and return the answer.
+        """Connect to a numeric address, send a first message, and return the reply.
 
-        Its connection waits for `adopt` or `close`. Raises `NobodyAnswers`,
-        and of these `HandshakeFailed` if somebody does whom this node does not believe, or who
-        does not believe it.
+        The caller must `adopt` or `close` the connection. Raises `NobodyAnswers`, or its subclass
+        `HandshakeFailed` if either side cannot authenticate the other.
         """
         reply = await self._replies.ask(lambda token: self._core.dial(token, str(to), message))
         if isinstance(reply, DialFailed):
             if reply.is_refused:
                 raise HandshakeFailed(reply.why)
             raise NobodyAnswers(f"{to}: {reply.why}")
-        assert isinstance(reply, Answered), f"{reply} is no answer of a dial"
+        assert isinstance(reply, Answered), f"{reply} is not the reply to a dial"
         return reply
 
     def _clear_up(self, reply: Reply) -> None:
@@ -162,44 +163,44 @@ class Reactor:
             self._core.close(reply.connection)
 
     def say_last(self, connection: int, message: bytes) -> None:
-        """Say something on a connection that is no link, and close it then."""
+        """Send a last message on a connection that is not part of a link, then close it."""
         self._core.say_last(connection, message)
 
     def adopt(self, stream: Stream, message: bytes | None) -> None:
-        """Make a connection a stream of a link; `message` is said first, where a peer dialled.
+        """Make a connection a stream of a link. If the peer dialled, `message` is sent first.
 
-        The link is up once it has all its streams, and takes the place of an older one.
+        The link comes up once it has all its streams, and replaces any older link to the peer.
         """
         s = stream
         peer = (s.peer, s.incarnation, s.features)
         self._core.adopt(s.connection, peer, s.link, s.number, message)
 
     def close(self, connection: int) -> None:
-        """Close a connection that is no client's."""
+        """Close a connection other than a client's."""
         self._core.close(connection)
 
     def finish_links(self) -> None:
-        """Send peers what waits for them and then the end; links end when they have hung up."""
+        """Flush and half-close all links. Each link ends when its peer disconnects."""
         self._core.finish_links()
 
-    # The admin door.
+    # The admin API.
 
     def respond(
         self, connection: int, status: int, headers: Sequence[tuple[str, str]], body: bytes
     ) -> None:
-        """Answer an `HttpRequest`; its client may have gone."""
+        """Answer an `HttpRequest`. The client may have disconnected already."""
         self._core.respond(connection, status, list(headers), body)
 
     def describe(self, profile: Profile) -> None:
-        """Say what health checks and sessions are told from now on."""
+        """Replace the profile that the core uses for health checks and sessions."""
         self._core.describe(cbor2.dumps(profile))
 
-    # Doors of clients.
+    # Client listeners.
 
     def open_clients(self) -> None:
         """Serve clients from now on."""
         self._core.open_clients()
 
     def drain(self, grace_s: float) -> None:
-        """Close the doors of clients; sessions end once they are idle, and all after `grace_s`."""
+        """Close the client listeners. End sessions once idle, and the rest after `grace_s`."""
         self._core.drain(grace_s)

@@ -1,7 +1,7 @@
-"""Waits for what was asked for under a token.
+"""Matches the core's replies to the waiting tasks, by token.
 
-Cancelling a wait forgets the answer: whatever comes later, or has come in the same moment, goes to
-whoever clears up after it.
+Cancelling a wait does not cancel its command. The reply goes to a cleanup callback instead, even if
+it arrived at the moment of cancellation.
 """
 
 from collections.abc import Callable
@@ -14,41 +14,41 @@ from phantomdb.core.events import Reply
 
 @dataclass(slots=True, eq=False)
 class _Wait:
-    come: trio.Event = field(default_factory=trio.Event)
+    arrived: trio.Event = field(default_factory=trio.Event)
     reply: Reply | None = None
 
 
 class Replies:
-    """Those that somebody waits for."""
+    """The pending waits, by token."""
 
     def __init__(self, unwanted: Callable[[Reply], None]) -> None:
-        """`unwanted` is told of a reply that nobody waits for any more."""
+        """`unwanted` is called with each reply that no task waits for any more."""
         self._unwanted = unwanted
         self._waiting: dict[int, _Wait] = {}
         self._token = 0
 
     async def ask(self, submit: Callable[[int], None]) -> Reply:
-        """Submit something under a new token and return its reply."""
+        """Call `submit` with a new token, and wait for the reply."""
         self._token += 1
         token = self._token
         wait = self._waiting[token] = _Wait()
         try:
             submit(token)
-            await wait.come.wait()
+            await wait.arrived.wait()
         except BaseException:
             if wait.reply is not None:
                 self._unwanted(wait.reply)
             raise
         finally:
             del self._waiting[token]
-        assert wait.reply is not None, "it has come"
+        assert wait.reply is not None, "put() stores the reply before it sets the event"
         return wait.reply
 
     def put(self, reply: Reply) -> None:
-        """Hand a reply to whoever waits for it."""
+        """Deliver a reply to its waiting task, or else to `unwanted`."""
         wait = self._waiting.get(reply.token)
         if wait is None or wait.reply is not None:
             self._unwanted(reply)
         else:
             wait.reply = reply
-            wait.come.set()
+            wait.arrived.set()

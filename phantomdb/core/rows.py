@@ -1,4 +1,4 @@
-"""Rows of system tables, as they are read and written: keys as columns, values as bytes."""
+"""Reads and writes of system table rows. Keys are lists of columns, and values are bytes."""
 
 from dataclasses import dataclass
 
@@ -8,7 +8,7 @@ Key = list[int | str]
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A row that was read; `version` is what a write of it may name as seen."""
+    """A row that was read. Pass `version` as `RowWrite.seen` to make a write conditional."""
 
     value: bytes
     version: int
@@ -16,7 +16,7 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class RowSpan:
-    """Rows of a relation: that of a key, or without one all of them in key order."""
+    """The row of a relation with `key`, or all its rows in key order if `key` is `None`."""
 
     relation: int
     key: Key | None = None
@@ -24,9 +24,10 @@ class RowSpan:
 
 @dataclass(frozen=True, slots=True)
 class RowWrite:
-    """A write of a row; without a value the row is removed.
+    """A write of one row; a `value` of `None` deletes the row.
 
-    It is refused unless the row has the version `seen`: 0 is "there is none", `None` takes any.
+    The write is refused unless the row's version is `seen`. 0 requires that the row does not exist,
+    and `None` accepts any version.
     """
 
     relation: int

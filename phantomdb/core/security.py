@@ -1,8 +1,8 @@
-"""What a node asks of connections, and the certificates that they are encrypted with."""
+"""A node's security policy for connections, and its TLS certificates."""
 
 from dataclasses import dataclass, field
 
-from phantomdb import _core  # noqa: TID251 - this package is its door
+from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.base.errors import UsageError
 
 
@@ -17,7 +17,7 @@ class Files:
 
 @dataclass(frozen=True, slots=True)
 class Certified:
-    """What the node's own certificate says: who it is, and when it ends (Unix time)."""
+    """The node name, cluster and expiry (Unix time) in the node's own certificate."""
 
     name: str
     cluster: str
@@ -26,16 +26,16 @@ class Certified:
 
 @dataclass(frozen=True, slots=True)
 class KnownRole:
-    """What the catalog says of a name; `oid` is 0 unless that is a role which may log in."""
+    """The catalog's entry for a role name; `oid` is 0 unless the role exists and may log in."""
 
     oid: int
     verifier: str = field(repr=False)
     is_superuser: bool
-    #: The roles whose rights it has, itself among them.
+    #: The roles whose privileges this role has, including itself.
     acts_for: list[str]
 
     def has_password(self, password: str) -> bool:
-        """Whether that is its password; to find out takes as long where there is no such role."""
+        """Return whether the password matches. The check takes as long for an unknown role."""
         return _core.is_password(self.verifier, password)
 
 
@@ -44,10 +44,10 @@ class BadCertificates(UsageError):
 
 
 class Security:
-    """What is asked of connections."""
+    """The authentication and encryption required of connections."""
 
     def __init__(self, files: Files | None, *, is_insecure: bool, distrusts_loopback: bool) -> None:
-        """Raises `BadCertificates`, in the words of who reads them."""
+        """Raises `BadCertificates` with the core's message if the files are unusable."""
         read = (files.certificate, files.key, files.authority) if files else None
         try:
             self.core = _core.Security(
@@ -64,6 +64,6 @@ class Security:
 
     @property
     def left_s(self) -> float:
-        """How long the node's own certificate is good yet, in seconds; for ever without one."""
+        """Seconds until the node's own certificate expires; infinite without a certificate."""
         left_s = self.core.left_s()
         return float("inf") if left_s is None else left_s

@@ -1,6 +1,6 @@
-"""What a session wants decided, as the core writes it (`rust_core/node/src/session/asked`).
+"""Requests from sessions to the control plane (`rust_core/node/src/session/asked`).
 
-Each has the number that its answer carries.
+Each request has a number, `event`, which its reply must repeat.
 """
 
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class PlanWanted:
-    """How a query is to be spread; `query` is for the planner to read."""
+    """A request for a distributed query plan; the planner decodes `query`."""
 
     event: int
     query: bytes
@@ -16,7 +16,7 @@ class PlanWanted:
 
 @dataclass(frozen=True, slots=True)
 class SchemaWanted:
-    """What becomes of tables; `change` is for the catalog to read."""
+    """A request for a schema change; the catalog decodes `change`."""
 
     event: int
     change: bytes
@@ -26,10 +26,10 @@ SessionEvent = PlanWanted | SchemaWanted
 
 
 def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
-    """Read one."""
+    """Return the request of the given kind."""
     match kind:
         case "plan":
             return PlanWanted(event, body)
         case "schema":
             return SchemaWanted(event, body)
-    raise AssertionError(f"a session wants {kind}")
+    raise AssertionError(f"a session request of kind {kind}")

@@ -1,7 +1,7 @@
-"""What the core knows of its groups, as it was when it was asked.
+"""Snapshots of the status of the core's Raft groups, and of lock waits.
 
-The core writes it (`encode_status` in `rust_core/node/src/control.rs`); names and order are those
-of there, and of the report that an operator asks for by a signal.
+The core encodes the status (`encode_status` in `rust_core/node/src/control.rs`). The fields have
+the same names and order there, here, and in the report that an operator requests with a signal.
 """
 
 from dataclasses import dataclass
@@ -11,12 +11,12 @@ import cbor2
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    """A replica of a group that is led here: indexes of its log and of what it has applied."""
+    """A replica's progress as its leader sees it: the last matched and applied log indexes."""
 
     node: int
     matched: int
     applied: int
-    #: The log no longer has what it misses.
+    #: Whether the replica needs entries that the log no longer holds.
     too_far_behind: bool
 
 
@@ -25,16 +25,16 @@ class GroupStatus:
     """A group's replica on this node."""
 
     id: int
-    #: The node that leads it; 0 while nobody is known to.
+    #: The leader's node id; 0 if no leader is known.
     leader: int
     term: int
     role: str
     commit: int
     applied: int
-    #: Of all that was applied: replicas that applied the same have the same.
+    #: A hash of all applied entries; equal on replicas that applied the same entries.
     hash: int
     too_far_behind: bool
-    #: All replicas if this node leads; else none, for only a leader knows them.
+    #: All replicas if this node leads. Empty otherwise, because only the leader tracks them.
     members: tuple[MemberStatus, ...]
     #: Bytes of all entries that were applied.
     position: int = 0
@@ -45,7 +45,7 @@ class LockWait:
     """A request that waits for locks of other sessions."""
 
     group: int
-    #: Its number at the group's leader.
+    #: The request's number at the group's leader.
     request: int
     #: The id of its transaction; younger ones have greater ids.
     transaction: bytes
@@ -58,7 +58,7 @@ class LockWait:
 
 
 def decode_status(encoded: bytes) -> list[GroupStatus]:
-    """Read what the core says of all of its groups."""
+    """Decode the status of all groups from the core's CBOR."""
     return [
         GroupStatus(**group | {"members": tuple(MemberStatus(**m) for m in group["members"])})
         for group in cbor2.loads(encoded)

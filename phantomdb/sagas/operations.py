@@ -112,10 +112,10 @@ def carry_out(client: Client, id_or_key: str, decide: Decision) -> Row:
     return client.run(change, isolation="read committed", key=key).value or {}
 
 
-def _resume(record: Record, verb: str) -> Progress:
+def _resume(record: Record, action: str) -> Progress:
     if record.progress.state != "stuck":
         raise SagaError(
-            f"saga {record.saga_id} cannot be {verb}: it is {record.progress.state}, not stuck"
+            f"saga {record.saga_id} cannot be {action}: it is {record.progress.state}, not stuck"
         )
     return machine.resume(record.progress)
 

@@ -17,7 +17,7 @@ SHARDS_MAX = 1_024
 
 
 class TooManyShards(LimitExceeded):
-    """The cluster has no room for so many more shard groups."""
+    """The new shard groups would exceed the cluster's limit."""
 
 
 def choose(request: ShardRequest) -> range:
@@ -45,7 +45,7 @@ def _unused(request: ShardRequest) -> int:
         first = max(first, used.first_set + used.count)
     if first + request.count > FIRST_SHARD_SET + SHARDS_MAX:
         raise TooManyShards(
-            f"the cluster has no room for {request.count} more shards",
+            f"the cluster cannot hold {request.count} more shards",
             detail=f"A cluster has at most {SHARDS_MAX} shard groups; colocated tables share them.",
             hint="Colocate the table with another one, or give a smaller shard_count.",
         )

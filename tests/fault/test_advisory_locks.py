@@ -59,7 +59,7 @@ def test_a_session_ends_whose_locks_have_gone_with_their_leader(tmp_path: Path) 
 
 
 class Visitors:
-    """Clients of all nodes, each in the room alone, as far as the lock goes."""
+    """Clients of all nodes, which the lock admits to a critical section one at a time."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -119,4 +119,6 @@ def test_two_sessions_are_never_both_inside_a_lock(tmp_path: Path) -> None:
         with session(cluster.nodes[0]) as db:
             pages = db.execute("SELECT who, what FROM diary ORDER BY page").fetchall()
         for before, (who, what) in itertools.pairwise(pages):
-            assert what == "in" or before == (who, "in"), f"{who} left a room of {before}"
+            assert what == "in" or before == (who, "in"), (
+                f"{who} left the critical section after {before}"
+            )

@@ -206,7 +206,7 @@ def test_clients_that_want_many_times_the_memory_are_answered_or_refused_and_no_
             assert_bounded(cluster, told, "all through all, beside clients that read nothing")
         assert CLIENTS * SORT_BYTES < 4 * SQL_BYTES or told.refused, "nobody wanted too much"
         wait_until_nothing_is_held(cluster)
-        # Whoever is refused frees room for the others, but nobody is promised any: now there is.
+        # A refused statement frees memory, but none is sure to get it. Now enough is free.
         for node in cluster.nodes:
             with session(node, statement_timeout_s=STATEMENT_S) as db:
                 assert len(settled(lambda db=db: db.execute(SORT).fetchall())) == 1

@@ -1,8 +1,8 @@
 """How soon nodes serve after a stop and after a kill: promises and clocks are waited for, not more.
 
 After a stop a start waits for nothing: the log says what was really stamped and promised. After a
-kill it waits until its clock has passed what was kept in reserve. Times are bounded with much room,
-for machines that do other things; what the node itself says that it waits for is exact.
+kill it waits until its clock has passed what was kept in reserve. Time limits are generous, to
+allow for loaded machines; the waits that the node itself reports are checked exactly.
 """
 
 import re

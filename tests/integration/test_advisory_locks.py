@@ -52,7 +52,7 @@ def test_a_lock_keeps_others_out_until_it_is_let_go_as_often_as_taken(
     assert is_free(other, "101")
 
 
-def test_shared_locks_leave_room_for_each_other(both: tuple[Connection, Connection]) -> None:
+def test_shared_locks_do_not_block_each_other(both: tuple[Connection, Connection]) -> None:
     one, other = both
     assert value(one, "SELECT pg_try_advisory_lock_shared(103)") is True
     assert value(other, "SELECT pg_try_advisory_lock_shared(103)") is True

@@ -89,7 +89,7 @@ def test_connections_do_not_take_the_descriptors_of_files(tmp_path: Path) -> Non
         assert "Too many open files" not in said
 
 
-def test_sessions_beyond_the_limit_are_told_and_there_is_room_again(tmp_path: Path) -> None:
+def test_sessions_beyond_the_limit_are_refused_until_a_slot_is_free(tmp_path: Path) -> None:
     with lone_node(tmp_path, 'ulimit -n 64; exec "$@"') as node, ExitStack() as stack:
         [limit] = re.findall(r"serving at most (\d+) sessions", node.log.read_text())
         sessions = [stack.enter_context(Frontend.connect(node.pg.port)) for _ in range(int(limit))]
@@ -116,7 +116,7 @@ def test_too_few_descriptors_are_refused(tmp_path: Path) -> None:
     assert "ulimit -n" in ended.stderr
 
 
-def test_silent_connections_leave_room_at_the_admin_api(tmp_path: Path) -> None:
+def test_silent_connections_do_not_block_the_admin_api(tmp_path: Path) -> None:
     with lone_node(tmp_path, 'ulimit -n 2048; exec "$@"') as node, ExitStack() as stack:
         # More than its slots. Those that say nothing are closed, and whoever asks has a turn.
         held(stack, node.admin, 500)

@@ -59,10 +59,10 @@ def test_who_comes_after_a_drop_finds_no_schema(shared_cluster: Cluster) -> None
 def test_many_make_tables_in_one_schema_at_once(shared_cluster: Cluster) -> None:
     def fill(node: NodeProcess, name: str) -> None:
         with session(node) as db, db.transaction():
-            db.execute(f"CREATE TABLE shared_room.shared_room_in_{name} AS SELECT 1 AS a")
+            db.execute(f"CREATE TABLE shared_area.shared_area_in_{name} AS SELECT 1 AS a")
 
     with session(shared_cluster.nodes[0]) as db:
-        db.execute("CREATE SCHEMA shared_room")
+        db.execute("CREATE SCHEMA shared_area")
         with ThreadPoolExecutor(6) as pool:
             made = [
                 pool.submit(fill, node, f"{at}_{turn}")
@@ -71,9 +71,9 @@ def test_many_make_tables_in_one_schema_at_once(shared_cluster: Cluster) -> None
             ]
             for one in made:
                 one.result(timeout=60)
-        assert len(left_in(db, "shared_room")) == 12
-        db.execute("DROP SCHEMA shared_room CASCADE")
-        assert left_in(db, "shared_room") == []
+        assert len(left_in(db, "shared_area")) == 12
+        db.execute("DROP SCHEMA shared_area CASCADE")
+        assert left_in(db, "shared_area") == []
 
 
 def test_public_may_go_and_come_back(node: NodeProcess) -> None:

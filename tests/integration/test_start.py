@@ -144,7 +144,7 @@ def test_a_node_that_waits_for_others_is_alive_and_says_for_whom(tmp_path: Path)
 
 def assert_is_starting_up(starting: NodeProcess, serving: NodeProcess) -> None:
     """Check that a node answers 57P03, and that libpq goes on to the next host."""
-    wait_until(starting, "its admin door listens", lambda: can_connect(starting))
+    wait_until(starting, "its admin API listens", lambda: can_connect(starting))
     dsn = "user=postgres connect_timeout=20 host=127.0.0.1"
     with pytest.raises(psycopg.OperationalError, match=r"FATAL: +the database system is starting"):
         psycopg.connect(f"{dsn} port={starting.pg.port}")

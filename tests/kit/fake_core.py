@@ -1,4 +1,4 @@
-"""A reactor of the extension that has no sockets: it records verbs and tells what a test says.
+"""A fake of the extension's reactor: it records commands and emits the events a test gives it.
 
 world = FakeWorld()
 core = FakeCore(world)
@@ -50,14 +50,14 @@ class FakeCore:
         """Return a node over this, of a cluster of three."""
         return Node(reactor, identity(number, incarnation=incarnation), PLACEMENT)
 
-    def __getattr__(self, verb: str) -> Callable[..., None]:
-        """Record any verb."""
-        return lambda *fields: self.said.append((verb, *fields))
+    def __getattr__(self, command: str) -> Callable[..., None]:
+        """Record any command."""
+        return lambda *fields: self.said.append((command, *fields))
 
-    def take(self, verb: str) -> list[tuple[Any, ...]]:
-        """Return what was said with a verb since the last time, without the verb."""
-        taken = [fields[1:] for fields in self.said if fields[0] == verb]
-        self.said = [fields for fields in self.said if fields[0] != verb]
+    def take(self, command: str) -> list[tuple[Any, ...]]:
+        """Remove the recorded calls of a command and return their arguments."""
+        taken = [fields[1:] for fields in self.said if fields[0] == command]
+        self.said = [fields for fields in self.said if fields[0] != command]
         return taken
 
     def tell(self, *event: object) -> None:

@@ -1,4 +1,4 @@
-"""The stub says what the extension has: a checker believes the one, Python runs the other."""
+"""The stub matches the extension: type checkers read the stub, but Python runs the extension."""
 
 import subprocess
 import sys

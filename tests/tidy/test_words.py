@@ -1,4 +1,4 @@
-"""Words that must not stand in the source: promises without an issue, leftovers, some names."""
+"""Words that are banned from the source: promises without an issue, debugging code, some names."""
 
 import hashlib
 import re
@@ -21,7 +21,7 @@ SOURCES = sorted(
 FORBIDDEN = {
     r"\b(TODO|FIXME|HACK|XXX)\b(?!\(#\d+\)|\{)": "a promise names its issue: TODO(#12)",
     r"\b(todo|unimplemented|dbg)!\(": "what is absent is absent, not a stub",
-    r"^\s*breakpoint\(\)": "a leftover",
+    r"^\s*breakpoint\(\)": "debugging code",
     r'unsupported\([^"]*"(this|that|such) ': "a refusal names what it refuses",
     r"<{7} |>{7} ": "a merge that was not finished",
     r"^\s*(#|//) ?[-=*#]{5,}\s*$": "no banners",

@@ -85,10 +85,10 @@ def records(data: bytes, header: Header) -> Iterator[tuple[int, bytes]]:
     """Give the records of a framed file; what is behind the last one is a torn end."""
     at, parts = HEADER, b""
     while at < len(data):
-        room = PAGE - at % PAGE
-        if room < 24:
-            assert data[at : at + room] == bytes(room)
-            at += room
+        page_left = PAGE - at % PAGE
+        if page_left < 24:
+            assert data[at : at + page_left] == bytes(page_left)
+            at += page_left
             continue
         (checksum, length, part, kind, lsn, durable), _ = take(data[at:], "IHBBQQ")
         end = at + 24 + length

@@ -103,9 +103,9 @@ class GrantRights:
         given = wanted & options
         if given != wanted and (self.rights or not given):
             code = _NOT_REVOKED if self.revokes else _NOT_GRANTED
-            verb = "could be revoked" if self.revokes else "were granted"
+            outcome = "could be revoked" if self.revokes else "were granted"
             what = "not all privileges" if given else "no privileges"
-            remarks.append(Remark(code, f'{what} {verb} for "{name}"'))
+            remarks.append(Remark(code, f'{what} {outcome} for "{name}"'))
         if not given:
             return access
         for grantee in self.grantees:

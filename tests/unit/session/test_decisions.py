@@ -41,17 +41,17 @@ class Fixture:
         assert all(session == SESSION for session, _, _ in resumed)
         return [(event, cbor2.loads(outcome)) for _, event, outcome in resumed]
 
-    async def answer(self, verb: str, value: object) -> None:
-        """Answer what was asked of the core with a verb."""
-        await self._end(verb, [True, value])
+    async def answer(self, command: str, value: object) -> None:
+        """Complete the pending command with a value."""
+        await self._end(command, [True, value])
 
-    async def fail(self, verb: str, sqlstate: str) -> None:
-        """Refuse what was asked of the core with a verb."""
-        await self._end(verb, [False, [sqlstate, "it is refused"]])
+    async def fail(self, command: str, sqlstate: str) -> None:
+        """Fail the pending command with a SQLSTATE."""
+        await self._end(command, [False, [sqlstate, "it is refused"]])
 
-    async def _end(self, verb: str, outcome: list[object]) -> None:
+    async def _end(self, command: str, outcome: list[object]) -> None:
         await wait_all_tasks_blocked()
-        [(token, *_)] = self.core.take(verb)
+        [(token, *_)] = self.core.take(command)
         self.core.tell("ended", token, cbor2.dumps(outcome))
         await wait_all_tasks_blocked()
 
