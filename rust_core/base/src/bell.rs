@@ -1,20 +1,21 @@
-//! A bell for one who sleeps, which costs whoever rings nothing while the other is awake.
+//! A waker that costs no system call while the thread that it wakes is running.
 //!
-//! Waking somebody is a call of the system; a loop that is at work sees for itself. So the sleeper says
-//! when it lies down, and only then a ringer wakes it. Both sides write first and look afterwards,
-//! in one order that all threads agree on (Dekker, as told in Dijkstra's EWD 123): either the ringer
-//! sees that the other lies down, or the sleeper sees that it rang. Between `lie_down` and the sleep
-//! itself nothing is lost, for what wakes stays: a descriptor that is readable, say.
+//! Waking a thread takes a system call, but a busy loop finds new work by itself. So the owner
+//! announces that it is about to sleep, and producers wake it only then. Each side writes its own
+//! flag and then reads the other's, in a sequentially consistent order (Dekker's algorithm, in
+//! Dijkstra's EWD 123): either the producer sees the announcement, or the owner sees the signal. A
+//! wake-up between `lie_down` and the sleep itself is not lost, because the wake-up mechanism is
+//! level-triggered: a readable descriptor, for example.
 //!
-//! What was rung for is in a queue of the caller's: it goes there before `ring`, and is looked at
-//! after `hush`.
+//! The work itself is in a queue of the caller's. Producers push to it before `ring`, and the owner
+//! drains it after `hush`.
 
 #[cfg(feature = "model")]
 use loom::sync::atomic::{AtomicBool, Ordering, fence};
 #[cfg(not(feature = "model"))]
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 
-/// Rung by many, heard by one.
+/// A waker with many producers and one owner.
 #[derive(Debug)]
 pub struct Bell {
     has_rung: AtomicBool,
@@ -22,12 +23,13 @@ pub struct Bell {
 }
 
 impl Bell {
-    /// Silent, and its owner is awake.
+    /// Creates a waker with no signal pending and its owner awake.
     pub fn new() -> Self {
         Self { has_rung: AtomicBool::new(false), lies: AtomicBool::new(false) }
     }
 
-    /// Rings. Whether the owner is to be woken: it lies, and nobody has woken it yet.
+    /// Signals the owner. Returns true if the caller must wake it: the owner is asleep, and no
+    /// other producer has woken it yet.
     #[must_use = "who lies hears nothing by itself"]
     pub fn ring(&self) -> bool {
         self.has_rung.store(true, Ordering::Release);
@@ -36,8 +38,8 @@ impl Bell {
         self.lies.compare_exchange(true, false, order, seen).is_ok()
     }
 
-    /// The owner lies down to sleep. False if it has rung: then it stays up, and may have been woken
-    /// for nothing.
+    /// Announces that the owner is about to sleep. Returns false if a signal is pending: the owner
+    /// then stays awake, and may receive a spurious wake-up.
     #[must_use = "who has been rung for does not sleep"]
     pub fn lie_down(&self) -> bool {
         self.lies.store(true, Ordering::Release);
@@ -49,17 +51,17 @@ impl Bell {
         false
     }
 
-    /// The owner is awake, whatever has woken it.
+    /// Marks the owner as awake, whatever woke it.
     pub fn get_up(&self) {
         self.lies.store(false, Ordering::Release);
     }
 
-    /// Ends the ringing; whether it rang. What is rung for from here on rings again.
+    /// Clears the signal and returns whether one was pending. Later work signals again.
     pub fn hush(&self) -> bool {
         self.has_rung() && self.has_rung.swap(false, Ordering::AcqRel)
     }
 
-    /// Whether it has rung since it was hushed.
+    /// Whether a signal has arrived since the last `hush`.
     pub fn has_rung(&self) -> bool {
         self.has_rung.load(Ordering::Acquire)
     }
@@ -89,8 +91,8 @@ mod tests {
         assert!(!bell.ring(), "another word has woken it");
     }
 
-    /// Every order of two ringers and a sleeper, as far as the memory of any machine allows: nobody
-    /// sleeps on what was rung for. Whoever slept for ever would be named a deadlock.
+    /// Checks every interleaving of two producers and the owner that the memory model allows. A
+    /// lost wake-up would be reported as a deadlock.
     #[test]
     #[cfg(feature = "model")]
     fn nobody_sleeps_on_what_was_rung_for() {

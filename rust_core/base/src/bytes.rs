@@ -1,7 +1,7 @@
 //! Reading fixed-width integers and counted bytes from a slice, without a panic on short input.
 //!
 //! Little endian is the default (our files and frames); the `_be` forms are for keys that must
-//! sort and for PostgreSQL's wire.
+//! sort and for PostgreSQL's wire protocol.
 
 /// The input ended before the value did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -9,11 +9,11 @@
 pub struct Truncated {
     /// Where the read began, in bytes from the start of the slice.
     pub at: usize,
-    /// How many bytes more it needed.
+    /// How many bytes were missing.
     pub missing: usize,
 }
 
-/// A cursor over bytes of somebody else; every read may fail, none panics.
+/// A cursor over borrowed bytes. Every read may fail, and none panics.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     whole: &'a [u8],
@@ -45,7 +45,7 @@ impl<'a> Reader<'a> {
         self.at
     }
 
-    /// What is left, unread.
+    /// The bytes that have not been read yet.
     pub fn rest(&self) -> &'a [u8] {
         self.whole.get(self.at..).unwrap_or_default()
     }

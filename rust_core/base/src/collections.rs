@@ -8,18 +8,18 @@ pub type Map<K, V> = std::collections::BTreeMap<K, V>;
 /// A set in order. The default choice.
 pub type Set<T> = std::collections::BTreeSet<T>;
 
-/// A hash table with a fixed hasher, for look-ups on hot paths. Never iterate it where the order
-/// can be seen.
+/// A hash table with a fixed hasher, for look-ups on hot paths. Never iterate it where the order is
+/// observable.
 #[expect(clippy::disallowed_types, reason = "the one place that may name it, with a fixed hasher")]
 pub type HashIndex<K, V> =
     std::collections::HashMap<K, V, BuildHasherDefault<xxhash_rust::xxh3::Xxh3Default>>;
 
-/// A hash table by numbers that are counted up, like those of sessions. As `HashIndex`, and quicker.
+/// A faster `HashIndex` for keys that are sequential integers, such as session numbers.
 #[expect(clippy::disallowed_types, reason = "the one place that may name it, with a fixed hasher")]
 pub type NumberIndex<V> = std::collections::HashMap<u64, V, BuildHasherDefault<NumberHasher>>;
 
-/// Multiplies by the golden ratio of 2^64, which spreads neighbours far apart (Knuth, The Art of Computer
-/// Programming, 6.4).
+/// Fibonacci hashing: multiplies by 2^64 over the golden ratio, which spreads consecutive keys far
+/// apart (Knuth, The Art of Computer Programming, 6.4).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NumberHasher(u64);
 

@@ -1,7 +1,7 @@
-//! The one error that can reach a client, with all of PostgreSQL's fields.
+//! The error type that clients receive, with all of PostgreSQL's error fields.
 //!
-//! Crates below SQL keep enums of their own with a `sqlstate()`; whoever answers a client turns
-//! them into an `Error`. Message texts equal PostgreSQL's where it has the error.
+//! Crates below SQL have their own error enums with a `sqlstate()` method; the code that replies to
+//! a client converts them to an `Error`. Messages match PostgreSQL's where it has the same error.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -17,7 +17,7 @@ impl SqlState {
         std::str::from_utf8(&self.0).expect("SQLSTATE codes are ASCII")
     }
 
-    /// Reads a code that travelled; `None` unless it is five digits or upper-case letters.
+    /// Parses a received code; `None` unless it is five digits or upper-case letters.
     pub fn parse(text: &str) -> Option<Self> {
         let code: [u8; 5] = text.as_bytes().try_into().ok()?;
         code.iter().all(|c| c.is_ascii_digit() || c.is_ascii_uppercase()).then_some(Self(code))
@@ -36,7 +36,7 @@ impl fmt::Display for SqlState {
     }
 }
 
-/// The codes that we answer with, by PostgreSQL's names (its appendix A).
+/// The SQLSTATE codes that we return, under PostgreSQL's names (appendix A of its manual).
 pub mod sqlstate {
     use super::SqlState;
 
@@ -120,9 +120,9 @@ pub mod sqlstate {
     pub const NO_ACTIVE_SQL_TRANSACTION: SqlState = SqlState(*b"25P01");
     /// `25P02`
     pub const IN_FAILED_SQL_TRANSACTION: SqlState = SqlState(*b"25P02");
-    /// A client did nothing for too long in a transaction block.
+    /// `25P03`: a client was idle for too long in a transaction block.
     pub const IDLE_IN_TRANSACTION_TIMEOUT: SqlState = SqlState(*b"25P03");
-    /// There is no savepoint of that name.
+    /// `3B001`: there is no savepoint of that name.
     pub const INVALID_SAVEPOINT_SPECIFICATION: SqlState = SqlState(*b"3B001");
     /// `26000`
     pub const INVALID_SQL_STATEMENT_NAME: SqlState = SqlState(*b"26000");
@@ -256,7 +256,8 @@ pub mod sqlstate {
     pub const SNAPSHOT_TOO_OLD: SqlState = SqlState(*b"72000");
     /// `F0000`
     pub const CONFIG_FILE_ERROR: SqlState = SqlState(*b"F0000");
-    /// `PH010`, which is ours: the transaction has committed before, under its idempotency key.
+    /// `PH010`, specific to PhantomDB: a transaction with this idempotency key has already
+    /// committed.
     pub const ALREADY_COMMITTED: SqlState = SqlState(*b"PH010");
     /// `XX000`
     pub const INTERNAL_ERROR: SqlState = SqlState(*b"XX000");
@@ -266,23 +267,23 @@ pub mod sqlstate {
     pub const INDEX_CORRUPTED: SqlState = SqlState(*b"XX002");
 }
 
-/// How loud an error or notice is, as PostgreSQL counts.
+/// The severity of an error or notice, with PostgreSQL's levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// What the client has asked to be told; it always is.
+    /// Information that the client requested; always sent.
     Info,
-    /// A remark; the statement goes on.
+    /// A notice; the statement continues.
     Notice,
-    /// A remark that should be read; the statement goes on.
+    /// A warning about a likely problem; the statement continues.
     Warning,
-    /// The statement failed; the session goes on.
+    /// The statement failed; the session continues.
     Error,
     /// The session ends.
     Fatal,
 }
 
 impl Severity {
-    /// The word that travels in fields S and V.
+    /// The text that is sent in fields S and V.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Info => "INFO",
@@ -294,8 +295,8 @@ impl Severity {
     }
 }
 
-/// An answer that is not a result: what failed, in PostgreSQL's fields. Built by `Error::new` and
-/// the `with_` methods.
+/// An error or notice for a client, in PostgreSQL's fields. Built with `Error::new` and the `with_`
+/// methods.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(Box<Fields>);
@@ -303,44 +304,46 @@ pub struct Error(Box<Fields>);
 /// The fields of an `Error`; empty text means that the field is absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fields {
-    /// Fields S and V.
+    /// The severity (fields S and V).
     pub severity: Severity,
-    /// Field C.
+    /// The SQLSTATE code (field C).
     pub sqlstate: SqlState,
-    /// Field M: what, which object, which value.
+    /// The primary message (field M): what failed, on which object, with which value.
     pub message: String,
-    /// Field D.
+    /// Further detail (field D).
     pub detail: String,
-    /// Field H: what to do.
+    /// A hint at what to do (field H).
     pub hint: String,
-    /// Field W: where in its data a statement was. A session says it; it does not travel between nodes.
+    /// The context (field W): where in its data the statement failed. The session adds it; it is
+    /// not sent between nodes.
     pub context: String,
-    /// Field P: 1-based, in characters of the statement; 0 is absent.
+    /// The position in the statement (field P), in characters from 1; 0 if absent.
     pub position: u32,
-    /// Field s.
+    /// The schema name (field s).
     pub schema: String,
-    /// Field t.
+    /// The table name (field t).
     pub table: String,
-    /// Field c.
+    /// The column name (field c).
     pub column: String,
-    /// Field d.
+    /// The data type name (field d).
     pub data_type: String,
-    /// Field n.
+    /// The constraint name (field n).
     pub constraint: String,
-    /// Fields F, L and R.
+    /// The source location (fields F, L and R).
     pub place: Place,
 }
 
-/// Where in the sources an error was made. Drivers decide by the routine: one that is told
-/// `RevalidateCachedQuery` prepares its statement again. It is no part of what the error is, so
-/// errors that differ in nothing else are equal.
+/// The source location at which an error was raised.
+///
+/// Some drivers act on the routine: on `RevalidateCachedQuery` they prepare the statement again.
+/// The location is ignored when errors are compared.
 #[derive(Clone, Debug, Default)]
 pub struct Place {
-    /// Field F; empty where it is not known.
+    /// The source file (field F); empty if unknown.
     pub file: Cow<'static, str>,
-    /// Field L.
+    /// The line number (field L).
     pub line: u32,
-    /// PostgreSQL's routine for what clients look for; empty for the rest.
+    /// The name of PostgreSQL's routine, for errors that clients recognise by it; otherwise empty.
     pub routine: Cow<'static, str>,
 }
 
@@ -349,8 +352,8 @@ impl Place {
         Self { file: location.file().into(), line: location.line(), routine: "".into() }
     }
 
-    /// Field R: PostgreSQL's routine, else our module, for a compiled program does not know what
-    /// its functions were called.
+    /// The value of field R: PostgreSQL's routine if one is set, otherwise our module path, because
+    /// function names are not available at run time.
     pub fn shown_routine(&self) -> String {
         if !self.routine.is_empty() {
             return self.routine.clone().into_owned();
@@ -369,7 +372,7 @@ impl PartialEq for Place {
 
 impl Eq for Place {}
 
-/// The result of what can answer with an `Error`.
+/// The result of an operation that can fail with an `Error`.
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl std::ops::Deref for Error {
@@ -387,7 +390,8 @@ impl fmt::Display for Fields {
 }
 
 impl Error {
-    /// An ERROR with code and message, made where this is called; the other fields are absent.
+    /// Creates an ERROR with a code, a message and the caller's source location. The other fields
+    /// are absent.
     #[track_caller]
     pub fn new(sqlstate: SqlState, message: impl Into<String>) -> Self {
         Self(Box::new(Fields {
@@ -407,64 +411,64 @@ impl Error {
         }))
     }
 
-    /// `0A000` for a construct that the grammar has and we do not, with the way round.
+    /// Creates a `0A000` error for a construct that the grammar accepts but we do not implement.
     #[track_caller]
     pub fn unsupported(what: impl Into<String>) -> Self {
         Self::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{} is not supported", what.into()))
     }
 
-    /// `XX000`: a bug of ours, found before it did harm.
+    /// Creates an `XX000` error for a bug of ours that was detected before it did harm.
     #[track_caller]
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(sqlstate::INTERNAL_ERROR, message)
     }
 
-    /// The fields, to be written to the wire or to a peer.
+    /// The fields, for sending to a client or a peer.
     pub fn fields(&self) -> &Fields {
         &self.0
     }
 
-    /// An error from fields that travelled.
+    /// Rebuilds an error from received fields.
     pub fn from_fields(fields: Fields) -> Self {
         Self(Box::new(fields))
     }
 
-    /// The same with another severity.
+    /// Sets the severity.
     #[must_use]
     pub fn with_severity(mut self, severity: Severity) -> Self {
         self.0.severity = severity;
         self
     }
 
-    /// The same with field D.
+    /// Sets the detail (field D).
     #[must_use]
     pub fn with_detail(mut self, detail: impl Into<String>) -> Self {
         self.0.detail = detail.into();
         self
     }
 
-    /// The same with field H.
+    /// Sets the hint (field H).
     #[must_use]
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.0.hint = hint.into();
         self
     }
 
-    /// The same with field W.
+    /// Sets the context (field W).
     #[must_use]
     pub fn with_context(mut self, context: impl Into<String>) -> Self {
         self.0.context = context.into();
         self
     }
 
-    /// The same with field P: 1-based, in characters; 0 is absent.
+    /// Sets the position (field P), in characters from 1; 0 means absent.
     #[must_use]
     pub fn with_position(mut self, position: u32) -> Self {
         self.0.position = position;
         self
     }
 
-    /// The same with fields s and t.
+    /// Sets the schema and table names (fields s and t).
     #[must_use]
     pub fn with_table(mut self, schema: impl Into<String>, table: impl Into<String>) -> Self {
         self.0.schema = schema.into();
@@ -472,21 +476,21 @@ impl Error {
         self
     }
 
-    /// The same with field c.
+    /// Sets the column name (field c).
     #[must_use]
     pub fn with_column(mut self, column: impl Into<String>) -> Self {
         self.0.column = column.into();
         self
     }
 
-    /// The same with PostgreSQL's name for what made it: field R.
+    /// Sets the name of the PostgreSQL routine that raises this error (field R).
     #[must_use]
     pub fn with_routine(mut self, routine: &'static str) -> Self {
         self.0.place.routine = Cow::Borrowed(routine);
         self
     }
 
-    /// The same with field n.
+    /// Sets the constraint name (field n).
     #[must_use]
     pub fn with_constraint(mut self, constraint: impl Into<String>) -> Self {
         self.0.constraint = constraint.into();

@@ -1,29 +1,31 @@
-//! How long things took, counted in buckets that are the same for all, so that nodes' counts add up.
+//! A latency histogram. Its buckets are fixed, so counts from different nodes can be added.
 
 use crate::Nanos;
 
-/// The bound of the first bucket: a statement by key. Each later one has twice the one before.
+/// The upper bound of the first bucket, about one statement by key. Each later bound doubles.
 const FIRST_NS: Nanos = 62_500;
-/// Buckets that have a bound; the last is 16.384 s, more than a statement waits for a leader.
+/// The number of bounded buckets. The last ends at 16.384 s, longer than a statement waits for a
+/// leader.
 const BOUNDED: usize = 19;
 
-/// Durations since a start.
+/// A cumulative histogram of durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Histogram {
-    /// The last has what is beyond all bounds.
+    /// The count per bucket; the last holds durations above all bounds.
     counts: [u64; BOUNDED + 1],
     sum_ns: Nanos,
 }
 
 impl Histogram {
-    /// Counts one.
+    /// Records one duration.
     pub fn add(&mut self, took_ns: Nanos) {
         let doublings = u64::BITS - (took_ns.saturating_sub(1) / FIRST_NS).leading_zeros();
         self.counts[BOUNDED.min(doublings as usize)] += 1;
         self.sum_ns = self.sum_ns.saturating_add(took_ns);
     }
 
-    /// Each bound, from the least on, and how many took at most so long; the last is `None`, with all.
+    /// Each upper bound in ascending order, with the number of durations at or below it. The last
+    /// bound is `None` and counts all of them.
     pub fn buckets(&self) -> impl Iterator<Item = (Option<Nanos>, u64)> {
         self.counts.iter().enumerate().scan(0, |within, (at, count)| {
             *within += count;
@@ -31,7 +33,7 @@ impl Histogram {
         })
     }
 
-    /// What all took together.
+    /// The sum of all recorded durations.
     pub fn sum_ns(&self) -> Nanos {
         self.sum_ns
     }

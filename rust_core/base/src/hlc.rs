@@ -1,14 +1,15 @@
 //! Hybrid logical clocks (Kulkarni et al., "Logical Physical Clocks", 2014).
 //!
-//! A timestamp is 48 bits of milliseconds and a counter of 16. The clock ticks when something is
-//! stamped and merges what it receives, so causes are stamped below their effects; it stays within
-//! the offset bound of physical time because stamps too far ahead are refused.
+//! A timestamp is 48 bits of milliseconds and a 16-bit counter. The clock ticks for each timestamp
+//! that it issues and merges those that it receives, so a cause has a lower timestamp than its
+//! effects. It stays within the maximum offset of physical time because it rejects timestamps that
+//! are too far ahead.
 
 use std::fmt;
 
 const COUNTER_BITS: u32 = 16;
 
-/// How far ahead of the own physical clock a received stamp may lie, in milliseconds.
+/// How far a received timestamp may be ahead of the local physical clock, in milliseconds.
 pub const OFFSET_MAX_MS: u64 = 250;
 
 /// A point of hybrid logical time: `milliseconds << 16 | counter`.
@@ -16,9 +17,9 @@ pub const OFFSET_MAX_MS: u64 = 250;
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// Before everything.
+    /// The lowest timestamp.
     pub const MIN: Self = Self(0);
-    /// After everything.
+    /// The highest timestamp.
     pub const MAX: Self = Self(u64::MAX);
 
     /// The first timestamp of a millisecond since the Unix epoch.
@@ -43,7 +44,7 @@ impl Timestamp {
         Self(self.0.checked_add(1).expect("the last timestamp is never issued"))
     }
 
-    /// The timestamp right before this one; of the first there is none, so it stays.
+    /// The timestamp right before this one; saturates at `MIN`.
     #[must_use]
     pub fn previous(self) -> Self {
         Self(self.0.saturating_sub(1))
@@ -56,19 +57,19 @@ impl fmt::Debug for Timestamp {
     }
 }
 
-/// A received stamp lies too far ahead of the own physical clock.
+/// A received timestamp is too far ahead of the local physical clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "stamp {stamp:?} is {ahead_ms} ms ahead of the local clock; at most {OFFSET_MAX_MS} ms are accepted"
 )]
 pub struct ClockAhead {
-    /// What was received.
+    /// The received timestamp.
     pub stamp: Timestamp,
-    /// How far ahead it lies.
+    /// How far ahead it is, in milliseconds.
     pub ahead_ms: u64,
 }
 
-/// A node's hybrid logical clock. It reads no clock itself: physical time is given at each look.
+/// A node's hybrid logical clock. It reads no clock itself: callers pass in the physical time.
 #[derive(Clone, Debug, Default)]
 pub struct Hlc {
     last: Timestamp,
@@ -80,18 +81,19 @@ impl Hlc {
         Self { last: floor }
     }
 
-    /// The newest stamp issued or merged.
+    /// The newest timestamp issued or merged.
     pub fn last(&self) -> Timestamp {
         self.last
     }
 
-    /// Folds physical time in (R17: at every look) and returns the clock, without ticking.
+    /// Advances the clock to physical time and returns it, without ticking. Every reading does
+    /// this, so the clock of an idle node does not fall behind.
     pub fn look(&mut self, physical_ms: u64) -> Timestamp {
         self.last = self.last.max(Timestamp::from_ms(physical_ms));
         self.last
     }
 
-    /// Issues a stamp above all issued and merged before.
+    /// Issues a timestamp above all that were issued or merged before.
     pub fn tick(&mut self, physical_ms: u64) -> Timestamp {
         let before = self.last;
         self.last = self.last.next().max(Timestamp::from_ms(physical_ms));
@@ -99,8 +101,8 @@ impl Hlc {
         self.last
     }
 
-    /// Merges a received stamp, so that later ticks lie above it; refuses one too far ahead, and
-    /// then changes nothing.
+    /// Merges a received timestamp, so that later ticks are above it. A timestamp that is too far
+    /// ahead is rejected and changes nothing.
     pub fn merge(&mut self, stamp: Timestamp, physical_ms: u64) -> Result<(), ClockAhead> {
         let ahead_ms = stamp.ms().saturating_sub(physical_ms);
         if ahead_ms > OFFSET_MAX_MS {

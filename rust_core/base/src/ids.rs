@@ -1,4 +1,4 @@
-//! Names of nodes, groups, terms, entries and log addresses, as types that cannot be mixed up.
+//! Identifiers of nodes, groups, terms, entries and log addresses, as distinct types.
 
 use std::fmt;
 
@@ -23,39 +23,39 @@ macro_rules! id {
 }
 
 id!(
-    /// A process of the cluster; 0 is nobody. Never reused.
+    /// A node of the cluster; 0 means none. Never reused.
     NodeId(u32), "n"
 );
 id!(
-    /// A shard's Raft group; 1 is the system group, 2 the first group of rows.
+    /// A shard's Raft group; 1 is the system group, 2 the first data group.
     GroupId(u64), "g"
 );
 id!(
-    /// One copy of a group on one node; a replica that comes back is a new one.
+    /// One replica of a group on one node. A replica that is added again gets a new id.
     ReplicaId(u32), "r"
 );
 id!(
-    /// The number of a leadership; 0 is before the first election.
+    /// A Raft term; 0 is before the first election.
     Term(u64), "t"
 );
 id!(
-    /// The number of an entry in its group's log; 0 is before the first entry.
+    /// The index of an entry in its group's log; 0 is before the first entry.
     LogIndex(u64), "i"
 );
 id!(
-    /// An address in the node's one log, in bytes since its beginning; never used twice.
+    /// A log sequence number: a byte address in the node's shared log. Never reused.
     Lsn(u64), "@"
 );
 
 impl NodeId {
-    /// Who is meant where no node is known.
+    /// Stands for no node, or an unknown one.
     pub const NONE: Self = Self(0);
 }
 
 impl GroupId {
-    /// Nodes and catalog.
+    /// The system group, which stores the nodes and the catalog.
     pub const SYSTEM: Self = Self(1);
-    /// The first group of rows.
+    /// The first data group, which stores users' rows.
     pub const ROWS: Self = Self(2);
 }
 
@@ -82,7 +82,7 @@ impl LogIndex {
         )
     }
 
-    /// The index before this one; of index 0 there is none, so it stays 0.
+    /// The index before this one; saturates at 0.
     #[must_use]
     pub fn previous(self) -> Self {
         Self(self.0.saturating_sub(1))

@@ -1,11 +1,11 @@
-//! The ground that every crate stands on: names of things, time, errors, ordered collections, and
-//! the few traits through which the outside world comes in.
+//! Types that all crates share: identifiers, time, errors, ordered collections, and the traits for
+//! clocks, randomness and threads.
 //!
-//! - Nothing here performs I/O, reads a clock or draws randomness: it only says how others do.
-//! - `Error` is the one answer a client can get, with all of PostgreSQL's fields; each crate keeps
-//!   an enum of its own and converts at its border.
-//! - Collections whose order can be seen are ordered (`Map`, `Set`); `HashIndex` is for look-ups
-//!   only and must never be iterated where the order can reach an answer, a file or a message.
+//! - Nothing here performs I/O, reads a clock or draws randomness: it only defines the interfaces.
+//! - `Error` is the only error that a client receives, with all of PostgreSQL's fields. Each crate
+//!   has its own error enum and converts it at its boundary.
+//! - `Map` and `Set` iterate in a deterministic order. `HashIndex` is for look-ups only, and must
+//!   never be iterated where the order can affect a result, a file or a message.
 
 mod bell;
 pub mod bytes;

@@ -1,8 +1,8 @@
-//! Coverage marks: `mark!("stale_ack_dropped")` says that a rare branch ran, so that a test can
-//! assert that it reached the branch it was written for (after rust-analyzer's `cov-mark`).
+//! Coverage marks: `mark!("stale_ack_dropped")` records that a rare branch ran, so that a test
+//! can assert that it reached that branch (after rust-analyzer's `cov-mark`).
 //!
-//! A mark counts per thread: the simulated runtime is one thread, so tests that run beside each
-//! other do not see each other's marks.
+//! Marks are counted per thread. The simulated runtime is single-threaded, so tests that run in
+//! parallel do not see each other's marks.
 
 use std::cell::RefCell;
 
@@ -22,13 +22,13 @@ pub fn count(name: &str) -> u64 {
     HITS.with_borrow(|hits| hits.get(name).copied().unwrap_or(0))
 }
 
-/// Forgets all hits of this thread.
+/// Clears the counts of this thread.
 pub fn reset() {
     HITS.with_borrow_mut(Map::clear);
 }
 
-/// Says that a rare branch ran; compiled in wherever asserts are, at the cost of one map look-up,
-/// so it belongs on rare branches only.
+/// Records that a rare branch ran. It is compiled in wherever asserts are and costs one map
+/// look-up, so use it on rare branches only.
 #[macro_export]
 macro_rules! mark {
     ($name:literal) => {

@@ -1,10 +1,11 @@
-//! Classic bugs that a test build can bring back, one at a time, to prove that a test catches each.
+//! Mutation testing: classic bugs that a test build can enable, one at a time, to prove that a test
+//! catches each.
 //!
-//! `if mutant!("ack_before_sync") { .. }` is constantly false unless the feature `mutants` is on;
-//! the wheel refuses to build with it. With the feature the process environment names the one
-//! mutant that lives: `PHANTOM_MUTANT=ack_before_sync`. `NAMES` is the complete list.
+//! `if mutant!("ack_before_sync") { .. }` is always false unless the feature `mutants` is on, and
+//! the wheel refuses to build with that feature. With it, an environment variable selects the
+//! active mutant: `PHANTOM_MUTANT=ack_before_sync`. `NAMES` is the complete list.
 
-/// Every mutant, and nothing else.
+/// The names of all mutants.
 pub const NAMES: &[&str] = &[
     "sync_does_nothing",
     "answer_before_sync",
@@ -40,7 +41,7 @@ pub const NAMES: &[&str] = &[
     "primary_without_a_lease",
 ];
 
-/// Whether the mutant `name` lives in this process.
+/// Whether the mutant `name` is active in this process.
 #[cfg(feature = "mutants")]
 pub fn is_alive(name: &str) -> bool {
     use std::sync::OnceLock;
@@ -51,7 +52,7 @@ pub fn is_alive(name: &str) -> bool {
     chosen == name
 }
 
-/// Whether a mutant lives in this process; never, in a build without the feature `mutants`.
+/// Whether a mutant is active in this process: never, without the feature `mutants`.
 #[cfg(not(feature = "mutants"))]
 #[inline]
 pub const fn is_alive(_name: &str) -> bool {

@@ -1,9 +1,10 @@
-//! What simulation replaces: the clock, randomness and threads. Files are `phantom_vfs`.
+//! The interfaces that simulation replaces: clock, randomness and threads. For files, see
+//! `phantom_vfs`.
 
 /// Nanoseconds, since the Unix epoch for wall time, since an arbitrary start for monotonic time.
 pub type Nanos = u64;
 
-/// The machine's two clocks.
+/// The machine's wall clock and monotonic clock.
 pub trait Clock: Send + Sync {
     /// Wall time since the Unix epoch; may jump in both directions.
     fn wall_ns(&self) -> Nanos;
@@ -29,32 +30,33 @@ pub trait Random: Send {
     }
 }
 
-/// Who makes threads. Only the threaded runtime has a real one.
+/// Starts threads. Only the threaded runtime has a real implementation.
 pub trait Spawner: Send + Sync {
     /// Starts a named thread that runs `body` to its end; `stack_bytes` 0 is the platform's default.
     fn spawn(&self, name: &str, stack_bytes: usize, body: Box<dyn FnOnce() + Send>);
 }
 
-/// A stream of random numbers that a seed repeats: xoshiro256++ (Blackman, Vigna 2019), its state
-/// filled by splitmix64, as its authors advise.
+/// A reproducible random number generator: xoshiro256++ (Blackman, Vigna 2019), seeded through
+/// splitmix64, as its authors advise.
 #[derive(Clone, Debug)]
 pub struct SeededRandom {
     state: [u64; 4],
 }
 
 impl SeededRandom {
-    /// The stream of `seed`.
+    /// Creates the generator for `seed`.
     pub fn new(seed: u64) -> Self {
         let mut mixed = seed;
         Self { state: std::array::from_fn(|_| splitmix64(&mut mixed)) }
     }
 
-    /// A stream that begins where the next draws of another source say: as many bits as it has states.
+    /// Creates a generator whose whole 256-bit state is drawn from another source.
     pub fn drawn(from: &mut dyn Random) -> Self {
         Self { state: std::array::from_fn(|_| from.next_u64()) }
     }
 
-    /// An independent stream, named by `label`, that drawing from `self` does not disturb.
+    /// Derives an independent generator from the current state and `label`, without advancing
+    /// `self`.
     #[must_use]
     pub fn fork(&self, label: u64) -> Self {
         Self::new(
