@@ -1,4 +1,4 @@
-//! Fault scripts: one text form for tests, scenarios and replays.
+//! Fault injection scripts: one text format for tests, scenarios and replays.
 //!
 //! ```text
 //! op=sync class=log nth=3            -> error(EIO)
@@ -7,11 +7,12 @@
 //! nth=17                             -> error(ENOSPC)       # any call
 //! ```
 //!
-//! One rule a line; `#` starts a comment. All predicates of a rule must hold: `op` (`sync` covers
-//! `sync_data` and `sync_all`), `class`, `path` (`*` matches anything), `offset=A..B` (where a read
-//! or write begins), `after=N` and `until=N` (numbers of I/O calls), then among the calls that match
-//! `nth=N`, `every=N`, `chance=P`. The first rule that fires acts. Rules count how often they fired,
-//! so that a test can assert that its fault surfaced.
+//! Each line is a rule; `#` starts a comment. All predicates of a rule must hold: `op` (`sync`
+//! covers `sync_data` and `sync_all`), `class`, `path` (`*` matches anything), `offset=A..B` (where
+//! a read or write begins), `after=N` and `until=N` (numbers of I/O calls). Among the matching
+//! calls, `nth=N`, `every=N` and `chance=P` select those on which the rule fires. The first rule
+//! that fires wins. Rules count how often they fired, so that a test can assert that its fault was
+//! injected.
 
 use std::fmt;
 use std::ops::Range;
@@ -66,8 +67,8 @@ impl Op {
         ("advise", Self::Advise),
     ];
 
-    /// Whether the call changes the disk or what of it is durable. A crash before a call that does
-    /// not leaves the same images as a crash before the next one that does.
+    /// Whether the call changes the disk's contents or their durability. A crash before any other
+    /// call leaves the same possible states as a crash before the next such change.
     pub fn is_change(self) -> bool {
         !matches!(
             self,
@@ -100,9 +101,9 @@ pub enum SimErrno {
 pub enum Action {
     /// The call fails. A failed sync also makes the pending pages clean, as kernels do.
     Error(SimErrno),
-    /// A read or write does at most so many bytes.
+    /// A read or write transfers at most this many bytes.
     Short(usize),
-    /// The machine stops during the call.
+    /// The machine crashes during the call.
     Crash(Crash),
 }
 
@@ -129,17 +130,17 @@ pub struct FaultScript {
     rules: Vec<Rule>,
 }
 
-/// A line of a script that cannot be read.
+/// A syntax error in a script.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line} of a fault script: {what}")]
 pub struct FaultSyntax {
-    /// The line, from 1.
+    /// The line number, from 1.
     pub line: usize,
-    /// What is wrong with it.
+    /// A description of the error.
     pub what: String,
 }
 
-/// A call, as rules see it.
+/// The attributes of an I/O call that rules match against.
 pub(crate) struct Call<'a> {
     pub op: Op,
     pub class: Option<FileClass>,
@@ -150,7 +151,7 @@ pub(crate) struct Call<'a> {
 }
 
 impl FaultScript {
-    /// Reads a script.
+    /// Parses a script.
     pub fn parse(text: &str) -> Result<Self, FaultSyntax> {
         let mut rules = Vec::new();
         for (i, line) in text.lines().enumerate() {

@@ -1,6 +1,6 @@
-//! Patterns over paths: `*` stands for any characters, also `/`; everything else for itself.
+//! Glob patterns for paths: `*` matches any characters, including `/`. All else is literal.
 
-/// Whether `text` has the shape of `pattern`.
+/// Whether `text` matches `pattern`.
 pub(crate) fn matches(pattern: &str, text: &str) -> bool {
     let mut pieces = pattern.split('*');
     let head = pieces.next().unwrap_or_default();

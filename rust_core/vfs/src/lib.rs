@@ -1,16 +1,16 @@
-//! The file layer: the one way from the engine to a disk, real or simulated.
+//! The virtual file system: the engine's only access to a disk, real or simulated.
 //!
-//! - `RealFs` is the machine's file system; `real.rs` is the only file that may name `std::fs`.
-//! - `SimFs` keeps, per inode and per directory, what would survive a power cut apart from what
-//!   would not, and can be crashed at any call into any image that a disk may leave behind.
-//! - `WatchedFs` knows how long a disk has not answered.
-//! - Faults are a script in one text form (`FaultScript`), used by tests, scenarios and replays.
+//! - `RealFs` is the machine's file system; `real.rs` is the only file that may use `std::fs`.
+//! - `SimFs` tracks durable and unsynced state separately, per inode and per directory. It can
+//!   crash at any call and produce any state that a power failure may leave on a disk.
+//! - `WatchedFs` measures how long calls have been outstanding, to detect disk stalls.
+//! - `FaultScript` describes faults in one text format for tests, scenarios and replays.
 //!
 //! All calls are synchronous and object-safe. Reads and writes may be short: `read_exact_at` and
-//! `write_all_at` repeat them. A name is durable after `sync_dir` of its directory, content and
-//! length after `sync_data` of the file; neither brings the other.
+//! `write_all_at` retry them. A file's name is durable after `sync_dir` of its directory, its
+//! content and length after `sync_data` of the file. Neither sync implies the other.
 //!
-//! This crate must not know what is in a file.
+//! This crate must not know any file format.
 
 mod fault;
 mod glob;
@@ -27,22 +27,22 @@ pub use real::RealFs;
 pub use sim::{Crash, SimFs};
 pub use watched::{Pending, WatchedFs};
 
-/// What a file is for; faults and statistics are told apart by it.
+/// The purpose of a file. Fault rules and statistics distinguish files by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FileClass {
     /// A segment of the log.
     Log,
     /// An immutable sorted table.
     Table,
-    /// The list of tables.
+    /// The manifest, which lists the tables.
     Manifest,
     /// The pointer to the manifest.
     Current,
-    /// The file that keeps a second process out.
+    /// The lock file that keeps a second process out.
     Lock,
     /// A file that is removed at open.
     Temp,
-    /// A file of a flush hook, derived from rows.
+    /// A file that a flush hook derives from rows.
     Derived,
 }
 
@@ -55,58 +55,58 @@ pub enum OpenMode {
     Write,
 }
 
-/// What the page cache is told about a range.
+/// A hint to the page cache about how a range will be accessed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Advice {
-    /// It will be read from front to back.
+    /// The range will be read sequentially.
     Sequential,
-    /// It will be read in no order.
+    /// The range will be read in random order.
     Random,
-    /// It will be read soon.
+    /// The range will be read soon.
     WillNeed,
-    /// It will not be read soon.
+    /// The range will not be read soon.
     DontNeed,
 }
 
-/// Room on the disk, in bytes.
+/// The free space and size of a disk, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
-    /// What may still be written.
+    /// The space that is still available for writing.
     pub free: u64,
     /// The size of the disk.
     pub total: u64,
 }
 
-/// A held lock; dropping it lets go.
+/// A held file lock; dropping it releases the lock.
 pub trait Lock: Send + Sync {}
 
 /// An open file, shared by reference between threads.
 pub type File = Box<dyn VfsFile>;
 
-/// A file system. Paths are taken as they are given.
+/// A file system. Paths are used as given.
 pub trait Vfs: Send + Sync {
-    /// Makes a new file, open for reading and writing; `AlreadyExists` if the name is taken.
+    /// Creates a file, open for reading and writing; `AlreadyExists` if the name is taken.
     fn create(&self, path: &Path, class: FileClass) -> io::Result<File>;
     /// Opens a file that exists.
     fn open(&self, path: &Path, mode: OpenMode, class: FileClass) -> io::Result<File>;
-    /// Gives a file another name, over whatever had it, in one step.
+    /// Renames a file atomically, replacing any file at `to`.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Gives a file one more name.
+    /// Creates a hard link.
     fn link(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Takes a file's name away; open handles go on.
+    /// Unlinks a file; open handles stay valid.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// The names in a directory, in no promised order.
+    /// The names in a directory, in unspecified order.
     fn list(&self, dir: &Path) -> io::Result<Vec<OsString>>;
-    /// Makes a directory; `AlreadyExists` if the name is taken.
+    /// Creates a directory; `AlreadyExists` if the name is taken.
     fn make_dir(&self, path: &Path) -> io::Result<()>;
-    /// Lets nobody but its owner into a directory; `PermissionDenied`, in words, where others could
-    /// have put something into it: it is another user's, or they may write to it.
+    /// Restricts a directory to its owner. Fails with `PermissionDenied` and an explanation if
+    /// others could have put files into it: another user owns it, or others may write to it.
     fn keep_private(&self, dir: &Path) -> io::Result<()>;
     /// Makes the names in a directory durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Locks a file, made if absent; `WouldBlock` while somebody else holds it.
+    /// Locks a file, creating it if absent; `WouldBlock` if it is already locked.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
-    /// Room on the disk.
+    /// The free space and size of the disk.
     fn space(&self) -> io::Result<Space>;
 }
 
@@ -118,9 +118,9 @@ pub trait VfsFile: Send + Sync {
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<usize>;
     /// Makes content and length durable.
     fn sync_data(&self) -> io::Result<()>;
-    /// Makes content, length and times durable.
+    /// Makes content, length and timestamps durable.
     fn sync_all(&self) -> io::Result<()>;
-    /// Cuts the file, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// The length in bytes.
     fn len(&self) -> io::Result<u64>;
@@ -130,11 +130,11 @@ pub trait VfsFile: Send + Sync {
     }
     /// Reserves blocks for a range; extends the file with zeros if it ends earlier.
     fn allocate(&self, at: u64, len: u64) -> io::Result<()>;
-    /// Tells the page cache what to expect; never fails.
+    /// Gives the page cache an access hint; never fails.
     fn advise(&self, advice: Advice, at: u64, len: u64);
 }
 
-/// Reads exactly `buffer`; `UnexpectedEof` if the file ends before.
+/// Fills `buffer` completely; `UnexpectedEof` if the file ends first.
 pub fn read_exact_at(file: &dyn VfsFile, buffer: &mut [u8], at: u64) -> io::Result<()> {
     let wanted = buffer.len();
     if read_up_to(file, buffer, at)? < wanted {
@@ -143,7 +143,7 @@ pub fn read_exact_at(file: &dyn VfsFile, buffer: &mut [u8], at: u64) -> io::Resu
     Ok(())
 }
 
-/// Reads until `buffer` is full or the file ends; returns how much there was.
+/// Reads until `buffer` is full or the file ends; returns the number of bytes read.
 pub fn read_up_to(file: &dyn VfsFile, buffer: &mut [u8], at: u64) -> io::Result<usize> {
     let mut done = 0;
     while let Some(rest) = buffer.get_mut(done..).filter(|rest| !rest.is_empty()) {

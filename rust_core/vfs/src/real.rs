@@ -1,8 +1,8 @@
-//! The machine's file system. The only file of the workspace's engine that may name `std::fs`.
+//! The real file system. This is the only file of the engine that may use `std::fs`.
 //!
-//! `sync_data` is fdatasync, `lock` is flock (so a lock dies with its process), `space` is what an
-//! unprivileged writer may still use. What is made here is its owner's alone, whatever the umask
-//! says: files 0600, directories 0700.
+//! `sync_data` is fdatasync. `lock` is flock, so a lock ends with its process. `space` reports the
+//! space available to an unprivileged writer. New files get mode 0600 and new directories 0700,
+//! regardless of the umask.
 #![expect(clippy::disallowed_methods, reason = "the one place where files are real")]
 
 use std::ffi::OsString;
@@ -16,13 +16,13 @@ use rustix::fs::{FallocateFlags, FlockOperation};
 
 use crate::{Advice, File, FileClass, Lock, OpenMode, Space, Vfs, VfsFile};
 
-/// Reads and writes of the owner.
+/// Read and write permission for the owner only.
 const FILE_MODE: u32 = 0o600;
-/// The same, and the names in it.
+/// Read, write and search permission for the owner only.
 const DIR_MODE: u32 = 0o700;
-/// Writes of the group and of all others.
+/// The write permission bits of group and others.
 const OTHERS_WRITE: u32 = 0o022;
-/// All rights.
+/// All permission bits.
 const MODE_BITS: u32 = 0o7777;
 
 /// The real file system.
@@ -32,8 +32,8 @@ pub struct RealFs {
 }
 
 impl RealFs {
-    /// `root` is an existing directory on the disk whose room `space` reports; paths given to the
-    /// other calls are not relative to it.
+    /// `root` is an existing directory on the disk whose free space `space` reports. Paths given
+    /// to the other calls are not relative to it.
     pub fn new(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into() }
     }
@@ -49,7 +49,7 @@ impl Vfs for RealFs {
     fn create(&self, path: &Path, _: FileClass) -> io::Result<File> {
         let mut options = fs::OpenOptions::new();
         let file = options.read(true).write(true).create_new(true).mode(FILE_MODE).open(path)?;
-        // A umask may have taken rights of the owner away, which the next start would miss.
+        // The umask may have removed owner permissions that the next start needs.
         file.set_permissions(fs::Permissions::from_mode(FILE_MODE))?;
         Ok(Box::new(RealFile(file)))
     }
@@ -163,7 +163,7 @@ impl VfsFile for RealFile {
             Advice::WillNeed => rustix::fs::Advice::WillNeed,
             Advice::DontNeed => rustix::fs::Advice::DontNeed,
         };
-        // Advice that a file system does not take is no error: nothing depends on it.
+        // Advice is optional, so a file system that rejects it is not an error.
         let _ = rustix::fs::fadvise(&self.0, at, std::num::NonZeroU64::new(len), advice);
     }
 }

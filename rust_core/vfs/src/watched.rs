@@ -1,8 +1,8 @@
-//! A file layer that knows how long its disk has not answered.
+//! A file system wrapper that detects disk stalls.
 //!
-//! A disk that hangs returns no error: whoever called it waits. So each call that changes something
-//! is noted while it is under way, and anybody may ask how old the oldest is. Reads are not noted:
-//! many are answered by memory, and what they wait for is a disk whose writes wait too.
+//! A hung disk returns no error: its callers just block. So each modifying call is registered while
+//! it runs, and any thread can query the age of the oldest. Reads are not tracked: many are served
+//! from memory, and a disk that stalls reads also stalls writes.
 
 use std::ffi::OsString;
 use std::io;
@@ -14,7 +14,7 @@ use phantom_base::{Clock, Map, Nanos};
 
 use crate::{Advice, File, FileClass, Lock, OpenMode, Space, Vfs, VfsFile};
 
-/// Calls that have not come back, with when they were made.
+/// The calls in progress, with their start times.
 pub struct Pending {
     clock: Arc<dyn Clock>,
     calls: Mutex<Calls>,
@@ -23,12 +23,12 @@ pub struct Pending {
 #[derive(Default)]
 struct Calls {
     next: u64,
-    /// Numbers rise with time: the first is the oldest.
+    /// Start times by call number. Numbers increase, so the first entry is the oldest.
     since: Map<u64, Nanos>,
 }
 
 impl Pending {
-    /// How long the oldest call has been under way; 0 if there is none.
+    /// How long the oldest call has been in progress; 0 if there is none.
     pub fn oldest(&self) -> Nanos {
         let now = self.clock.monotonic_ns();
         let since = self.calls.lock().since.first_key_value().map(|(_, since)| *since);
@@ -53,19 +53,19 @@ impl Pending {
     }
 }
 
-/// A file layer whose calls are noted.
+/// A file system that tracks its modifying calls while they run.
 pub struct WatchedFs {
     fs: Arc<dyn Vfs>,
     pending: Arc<Pending>,
 }
 
 impl WatchedFs {
-    /// Notes the calls to `fs` by `clock`'s monotonic time.
+    /// Wraps `fs`, timing its calls with the monotonic time of `clock`.
     pub fn new(fs: Arc<dyn Vfs>, clock: Arc<dyn Clock>) -> Self {
         Self { fs, pending: Arc::new(Pending { clock, calls: Mutex::default() }) }
     }
 
-    /// What is under way.
+    /// A handle to the calls in progress.
     pub fn pending(&self) -> Arc<Pending> {
         Arc::clone(&self.pending)
     }

@@ -1,8 +1,9 @@
-//! What a disk holds after the power went: the images that a crash may leave behind.
+//! Computes the states in which a power failure may leave a simulated disk.
 //!
 //! The unit is a 512-byte sector, assumed atomic; a larger one cannot tear inside a page. Content,
-//! length and names survive independently of each other unless a sync bound them; a rename leaves
-//! the old or the new name; a write that the crash cut keeps a random subset of its sectors.
+//! length and names survive independently of each other unless they were synced. A rename leaves
+//! the old or the new name. A write that the crash interrupted keeps a random subset of its
+//! sectors.
 
 use std::ffi::OsString;
 use std::str::FromStr;
@@ -13,16 +14,16 @@ use super::disk::{Change, DirNode, Disk, FileNode, Node, NodeId, ROOT, overwrite
 
 const SECTOR: u64 = 512;
 
-/// Which of the changes that no sync covered survive.
+/// A crash policy: which unsynced changes survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// None.
+    /// No unsynced change survives.
     LoseAll,
-    /// All.
+    /// All unsynced changes survive.
     KeepAll,
-    /// The first few, in the order of the calls.
+    /// A random prefix of the changes survives, in call order.
     PrefixOfOps,
-    /// Each sector, length and name for itself, with a probability in percent.
+    /// Each sector, length and name survives independently, with this probability in percent.
     AnySubset(u8),
 }
 
@@ -51,7 +52,7 @@ struct Survival {
     random: SeededRandom,
 }
 
-/// The disk after a crash.
+/// Returns the state of `disk` after a crash under `policy`.
 pub(super) fn image(disk: &Disk, seed: u64, policy: Crash) -> Disk {
     let mut random = SeededRandom::new(seed);
     let last = random.below(disk.changes + 1);
@@ -157,7 +158,7 @@ impl Survival {
         }
     }
 
-    /// Keeps some sectors of a write; what it should have filled holds zeros or noise.
+    /// Simulates a torn write: some sectors survive, and new space may hold zeros or garbage.
     fn tear(&mut self, at: u64, bytes: &[u8], cut: bool, content: &mut Vec<u8>, len: &mut usize) {
         let percent = match self.policy {
             Crash::AnySubset(percent) if !cut => u64::from(percent),

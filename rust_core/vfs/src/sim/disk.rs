@@ -1,5 +1,5 @@
-//! The state of a simulated disk: what programs see, what would survive a power cut, and the list
-//! of changes between the two.
+//! The state of a simulated disk: the visible contents, the durable contents, and the unsynced
+//! changes between the two.
 //!
 //! A file has durable bytes and an ordered list of pending changes; a directory has durable names
 //! and pending changes of names. `view` is durable plus pending. Nothing here counts calls, injects
@@ -16,10 +16,10 @@ use crate::FileClass;
 pub(super) type NodeId = u64;
 pub(super) const ROOT: NodeId = 0;
 
-/// A change of a file's content or length that no sync has covered.
+/// An unsynced change to a file's content or length.
 #[derive(Clone, Debug)]
 pub(super) enum Change {
-    /// `cut`: the machine stopped during it.
+    /// A write; `cut` is set if a crash interrupted it.
     Write {
         at: u64,
         bytes: Vec<u8>,
@@ -31,7 +31,7 @@ pub(super) enum Change {
     },
 }
 
-/// A change of a directory's names that no sync has covered.
+/// An unsynced change to a directory's entries.
 #[derive(Clone, Debug)]
 pub(super) enum DirChange {
     Link {
@@ -41,7 +41,7 @@ pub(super) enum DirChange {
     Unlink {
         name: OsString,
     },
-    /// One step: either name, never none.
+    /// An atomic rename: a crash leaves one of the two names.
     Rename {
         from: OsString,
         to: OsString,
@@ -53,7 +53,7 @@ pub(super) struct FileNode {
     pub class: FileClass,
     pub durable: Vec<u8>,
     pub view: Vec<u8>,
-    /// With the place of each in the order of all changes of the disk.
+    /// Unsynced changes, each with its sequence number among all changes to the disk.
     pub pending: Vec<(u64, Change)>,
     pub links: usize,
     pub handles: usize,
@@ -72,18 +72,18 @@ pub(super) enum Node {
     Dir(DirNode),
 }
 
-/// All nodes, with the order of changes.
+/// All files and directories, and the counter that orders their changes.
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
     pub nodes: Map<NodeId, Node>,
     pub next_node: NodeId,
     pub changes: u64,
-    /// Bytes of all files that a name or a handle still reaches.
+    /// The total size of all files that are still linked or open.
     pub used: u64,
 }
 
 impl Change {
-    /// Carries the change out.
+    /// Applies the change to a file's content.
     pub fn apply(&self, content: &mut Vec<u8>) {
         match self {
             Self::Write { at, bytes, .. } => overwrite(content, *at, bytes),
@@ -94,7 +94,7 @@ impl Change {
 }
 
 impl DirChange {
-    /// Carries the change out.
+    /// Applies the change to a directory's entries.
     pub fn apply(&self, names: &mut Map<OsString, NodeId>) {
         match self {
             Self::Link { name, node } => {
@@ -131,7 +131,7 @@ impl Disk {
         Self { nodes: Map::from([(ROOT, root)]), next_node: ROOT + 1, changes: 0, used: 0 }
     }
 
-    /// The same disk after every open file was closed.
+    /// Returns a copy of the disk with every open file closed.
     pub fn without_handles(&self) -> Self {
         let mut disk = self.clone();
         let open = |node: &Node| matches!(node, Node::File(file) if file.handles > 0);
@@ -146,7 +146,7 @@ impl Disk {
         disk
     }
 
-    /// The node of a path.
+    /// Resolves a path to its node.
     pub fn find(&self, path: &Path) -> io::Result<NodeId> {
         let mut at = ROOT;
         for part in path.components() {
@@ -162,7 +162,7 @@ impl Disk {
         Ok(at)
     }
 
-    /// The directory of a path, and the path's last name.
+    /// Resolves a path to its parent directory and its last component.
     pub fn parent<'a>(&self, path: &'a Path) -> io::Result<(NodeId, &'a OsStr)> {
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         let dir = self.find(path.parent().unwrap_or(Path::new("")))?;
@@ -198,7 +198,7 @@ impl Disk {
         }
     }
 
-    /// Changes names: in the view at once, durably with the next sync of the directory.
+    /// Changes a directory: visible at once, durable after the directory's next sync.
     pub fn change_dir(&mut self, dir: NodeId, change: DirChange) {
         self.changes += 1;
         let order = self.changes;
@@ -207,7 +207,7 @@ impl Disk {
         dir.pending.push((order, change));
     }
 
-    /// Changes content: in the view at once, durably with the next sync of the file.
+    /// Changes a file: visible at once, durable after the file's next sync.
     pub fn change_file(&mut self, node: NodeId, change: Change) -> io::Result<()> {
         self.changes += 1;
         let order = self.changes;
@@ -220,7 +220,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Adds a node that no name reaches yet.
+    /// Adds a node that is not linked into any directory yet.
     pub fn add(&mut self, node: Node) -> NodeId {
         let id = self.next_node;
         self.next_node += 1;
@@ -228,7 +228,7 @@ impl Disk {
         id
     }
 
-    /// Counts a file's name away; frees the room when nothing reaches it.
+    /// Decrements a file's link count; frees its space once it is neither linked nor open.
     pub fn unlink(&mut self, node: NodeId) {
         if let Ok(file) = self.file_mut(node) {
             file.links -= 1;
@@ -236,7 +236,7 @@ impl Disk {
         self.collect(node);
     }
 
-    /// Counts a file's handle away.
+    /// Decrements a file's count of open handles.
     pub fn close(&mut self, node: NodeId) {
         if let Ok(file) = self.file_mut(node) {
             file.handles -= 1;

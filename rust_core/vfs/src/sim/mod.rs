@@ -1,12 +1,12 @@
-//! `SimFs`: a disk in memory that can be crashed at any call, under a seed.
+//! `SimFs`: a deterministic in-memory disk that can crash at any call.
 //!
-//! - Every call passes one gate, which counts it, folds it into a running hash of the whole trace,
-//!   and asks the fault script about it. Same seed and same calls: same hash.
-//! - `crash_at_change(n)` stops the machine during the n-th call that changes the disk: that call and
-//!   all later ones fail. `crash(seed, policy)` then is the disk that the next start finds.
-//! - A failed sync makes the pending pages clean: they read as written until the crash and are gone
-//!   after it, and the next sync says Ok (as Linux does; Rebello et al., "Can Applications Recover
-//!   from fsync Failures?", 2020).
+//! - Every call passes through one gate, which counts it, adds it to a running hash of the trace,
+//!   and checks it against the fault script. The same seed and calls give the same hash.
+//! - `crash_at_change(n)` stops the machine during the n-th call that changes the disk: that call
+//!   and all later ones fail. `crash(seed, policy)` then returns the disk that a restart finds.
+//! - A failed sync marks the pending pages clean: they stay readable until the crash and are lost
+//!   in it, and the next sync succeeds (as on Linux; Rebello et al., "Can Applications Recover from
+//!   fsync Failures?", 2020).
 
 mod crash;
 mod disk;
@@ -26,7 +26,7 @@ use crate::{
 pub use crash::Crash;
 use disk::{Change, DirChange, DirNode, Disk, FileNode, Node, NodeId};
 
-/// A simulated file system; clones are the same disk.
+/// A simulated file system; clones share one disk.
 #[derive(Clone)]
 pub struct SimFs(Arc<Mutex<State>>);
 
@@ -43,19 +43,19 @@ struct State {
     policy: Option<Crash>,
     hash: u64,
     locks: Set<PathBuf>,
-    /// Whether something was refused for want of room.
+    /// Whether a call has failed for lack of free space.
     was_full: bool,
 }
 
-/// What the gate says about a call that goes on.
+/// The gate's decision for a call that does not fail outright.
 enum Pass {
     Whole,
     Short(usize),
-    /// The machine stops during the call: it happens, unsynced, and then answers nobody.
+    /// The machine crashes during the call: its change is made but not synced, and it fails.
     Cut,
 }
 
-/// A disk with room for everything a test writes.
+/// The default disk size, large enough for any test.
 const BUDGET: u64 = 1 << 40;
 
 impl SimFs {
@@ -81,12 +81,12 @@ impl SimFs {
         })))
     }
 
-    /// Sets the size of the disk; what exceeds it is refused with ENOSPC.
+    /// Sets the size of the disk; writes beyond it fail with ENOSPC.
     pub fn set_budget(&self, bytes: u64) {
         self.0.lock().budget = bytes;
     }
 
-    /// Replaces the fault script, and its counts with it.
+    /// Replaces the fault script, including its counters.
     pub fn set_faults(&self, script: FaultScript) {
         self.0.lock().script = script;
     }
@@ -96,22 +96,22 @@ impl SimFs {
         self.0.lock().script.fired()
     }
 
-    /// Whether the disk ever refused something for want of room.
+    /// Whether any call has failed for lack of free space.
     pub fn was_full(&self) -> bool {
         self.0.lock().was_full
     }
 
-    /// How many I/O calls there were.
+    /// The number of I/O calls so far.
     pub fn calls(&self) -> u64 {
         self.0.lock().calls
     }
 
-    /// How many of them change the disk or what of it is durable.
+    /// The number of calls so far that change the disk's contents or their durability.
     pub fn changes(&self) -> u64 {
         self.0.lock().changes
     }
 
-    /// Stops the machine during the `n`-th change from the beginning of this disk, from 1.
+    /// Stops the machine during the `n`-th change since this disk was created, counting from 1.
     pub fn crash_at_change(&self, n: u64) {
         self.0.lock().crash_at_change = Some(n);
     }
@@ -131,27 +131,29 @@ impl SimFs {
         self.0.lock().policy
     }
 
-    /// The disk that the next start finds. This one is left as it is.
+    /// Returns the disk that a restart finds after a power failure. `self` is unchanged.
     #[must_use]
     pub fn crash(&self, seed: u64, policy: Crash) -> Self {
         let state = self.0.lock();
         Self::with_disk(crash::image(&state.disk, seed, policy), seed, state.budget)
     }
 
-    /// The disk as the next process finds it when this one was killed and the machine goes on: it
-    /// reads what was written, and what no sync covered may still be lost. This one is left as it is.
+    /// Returns the disk that the next process finds after this one is killed while the machine
+    /// keeps running.
+    ///
+    /// All writes are readable, but unsynced ones may still be lost. `self` is unchanged.
     #[must_use]
     pub fn kill(&self, seed: u64) -> Self {
         let state = self.0.lock();
         Self::with_disk(state.disk.without_handles(), seed, state.budget)
     }
 
-    /// A hash over all calls so far: their kind, path, place, bytes and outcome.
+    /// A hash of all calls so far: their kind, path, offset, bytes and outcome.
     pub fn trace_hash(&self) -> u64 {
         self.0.lock().hash
     }
 
-    /// The content of a file, without a call; for tests.
+    /// The content of a file, without counting as an I/O call; for tests.
     pub fn content(&self, path: &Path) -> io::Result<Vec<u8>> {
         let state = self.0.lock();
         let node = state.disk.find(path)?;
@@ -190,7 +192,7 @@ impl SimFs {
     }
 }
 
-/// What a call is about.
+/// The file and byte range that a call addresses.
 #[derive(Clone, Copy)]
 struct Target<'a> {
     class: Option<FileClass>,
@@ -549,7 +551,7 @@ impl VfsFile for SimFile {
     }
 
     fn advise(&self, _: Advice, at: u64, len: u64) {
-        // A stopped machine takes no advice, and nobody asks for the outcome.
+        // Advice cannot fail, so the error of a stopped machine is ignored.
         let _ = self.fs.call(Op::Advise, self.target(at, len), |_, _| Ok(()));
     }
 }

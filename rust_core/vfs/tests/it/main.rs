@@ -104,7 +104,8 @@ impl Runner<'_> {
                 Ok(buffer)
             }),
             Step::SetLen(n, len) => {
-                // Which error a handle for reading gets differs between Linux calls; not ours.
+                // The error for a read-only handle differs between Linux calls, so it is not
+                // compared.
                 self.with(n, |f| f.set_len(len.into()).or(Ok(())).map(done))
             }
             Step::Allocate(n, at, len) => {
