@@ -1,4 +1,4 @@
-//! The payloads of records (drawn in `record.rs`), to and from bytes.
+//! Encodes and decodes record payloads. `record.rs` describes their layout.
 
 use phantom_base::bytes::{Reader, Truncated};
 
@@ -14,7 +14,7 @@ pub(crate) const DROP: u8 = 7;
 pub(crate) const IDLE: u8 = 8;
 pub(crate) const TRAILER: u8 = 9;
 
-/// Bytes of an `append` before its first entry, and of an entry before its content.
+/// The header sizes in bytes of an `append` record and of each entry in it.
 pub(crate) const APPEND_HEADER: usize = 16;
 pub(crate) const ENTRY_HEADER: usize = 12;
 
@@ -76,7 +76,8 @@ pub(crate) fn encoded_len(record: &Record<'_>) -> usize {
     }
 }
 
-/// Reads a payload; `entries` is room for those of an append. `None` is a kind without content.
+/// Decodes a payload; `entries` is the buffer for an append's entries. Returns `None` for a
+/// kind that has no content.
 pub(crate) fn decode<'a>(
     kind: u8,
     payload: &'a [u8],

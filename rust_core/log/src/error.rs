@@ -1,4 +1,4 @@
-//! What can go wrong in the log, as values.
+//! The errors of the log.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,43 +11,43 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// An operating error of the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Bytes that were durable are not what was written. Nothing was skipped or cut.
+    /// Durable bytes differ from what was written. Nothing was skipped or truncated.
     #[error("{} is damaged at byte {offset}: {what}", file.display())]
     Corruption {
         /// The damaged file.
         file: PathBuf,
-        /// Where in it, in bytes.
+        /// The byte offset of the damage.
         offset: u64,
         /// Which check failed.
         what: &'static str,
     },
-    /// A write or sync failed under this record: it may survive a crash or not. What was
-    /// acknowledged before does.
+    /// A write or sync failed while this record was pending, so it may or may not survive a
+    /// crash. Records that were acknowledged earlier do survive.
     #[error("outcome unknown: {cause}")]
     UnknownOutcome {
         /// The failed call.
         cause: String,
     },
-    /// A write or sync failed earlier; the log takes nothing more until it is opened anew.
+    /// A write or sync failed earlier; the log rejects all records until it is reopened.
     #[error("the log takes no more writes: {cause}")]
     Poisoned {
         /// The failed call.
         cause: String,
     },
-    /// A file could not be read, listed or made; nothing was lost by it.
+    /// A file could not be read, listed or created. No data was lost.
     #[error("{what}: {kind}")]
     Io {
         /// The call and its file.
         what: String,
-        /// The system's reason.
+        /// The operating system's error.
         kind: io::ErrorKind,
     },
-    /// A record is over the limit.
+    /// A record exceeds the size limit.
     #[error("a record of {bytes} bytes is over the limit of {limit}")]
     TooLarge {
         /// Its size in bytes.
         bytes: usize,
-        /// What is allowed.
+        /// The limit in bytes.
         limit: usize,
     },
     /// The file was written by a newer release, or holds a record that this one does not read.
@@ -55,17 +55,17 @@ pub enum Error {
     Unsupported {
         /// The file.
         file: PathBuf,
-        /// Where in it.
+        /// The byte offset in the file.
         offset: u64,
-        /// What is not read.
+        /// A description of the unsupported content.
         what: &'static str,
     },
-    /// Entries that are asked for were released or never appended.
+    /// The requested entries were released or never appended.
     #[error("stream {stream} holds entries {first} to {last}, not {asked}")]
     NotHeld {
         /// The stream.
         stream: u64,
-        /// What was asked for.
+        /// The requested index.
         asked: u64,
         /// The first entry held.
         first: u64,
@@ -80,7 +80,7 @@ impl Error {
         Self::Io { what: what.into(), kind: error.kind() }
     }
 
-    /// The code that travels.
+    /// The SQLSTATE that clients receive for this error.
     pub fn sqlstate(&self) -> SqlState {
         match self {
             Self::Corruption { .. } => sqlstate::DATA_CORRUPTED,

@@ -1,4 +1,4 @@
-//! Frames: how a record lies in a file, so that its bytes prove where they belong.
+//! Frames: the on-disk form of records, with a checksum that also proves their position.
 //!
 //! ```text
 //! file     header 64 B, then pages of 32 KiB; a frame lies in one page; a rest under 24 B is zero
@@ -6,21 +6,21 @@
 //! part     1 whole, 2 first, 3 middle, 4 last
 //! ```
 //!
-//! Little endian. The crc is seeded with the database's name and covers all after itself; `lsn` is
-//! the frame's own address (base of the file plus offset), so stale, misdirected or foreign bytes
-//! never verify. `durable` is an address below which everything was known durable when the frame was
-//! made: a later frame with a larger one proves that damaged bytes were not merely torn.
+//! Little endian. The crc is seeded with the database id and covers the rest of the frame. `lsn` is
+//! the frame's own address (the file's base plus the offset), so stale, misdirected or foreign
+//! bytes never verify. `durable` is the log's durable address when the frame was encoded. If a
+//! later frame has one beyond some damaged bytes, the damage is corruption and not a torn write.
 //!
-//! The manifest is written in the same frames. Nothing here knows what a payload means.
+//! The manifest uses the same frames. This module does not interpret payloads.
 
 use std::borrow::Cow;
 
 use phantom_base::Lsn;
 use phantom_base::bytes::Reader;
 
-/// Bytes of a page.
+/// The page size in bytes.
 pub const PAGE: u64 = 32 << 10;
-/// Bytes of a frame before its payload.
+/// The size of a frame header in bytes.
 pub const FRAME_HEADER: u64 = 24;
 
 const WHOLE: u8 = 1;
@@ -28,7 +28,7 @@ const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
 
-/// What frames of one file have in common.
+/// The encoder and decoder for the frames of one file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Framing {
     seed: u32,
@@ -42,31 +42,31 @@ struct Frame<'a> {
     kind: u8,
     durable: Lsn,
     payload: &'a [u8],
-    /// The offset behind it.
+    /// The offset just past the frame.
     end: u64,
 }
 
-/// A record that verified.
+/// A record whose frames passed verification.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Framed<'a> {
-    /// What it is.
+    /// The record kind.
     pub kind: u8,
     /// The offset of its first frame.
     pub at: u64,
-    /// The offset behind its last frame.
+    /// The offset just past its last frame.
     pub end: u64,
     /// Its content.
     pub payload: Cow<'a, [u8]>,
 }
 
-/// What stands at an offset.
+/// The result of decoding at an offset.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Found<'a> {
     /// A record.
     Record(Framed<'a>),
     /// The end of the file, with no byte left over.
     End,
-    /// Bytes that are no frame, at this offset.
+    /// The bytes at this offset are not a valid frame.
     Bad(u64),
 }
 
@@ -185,24 +185,25 @@ impl Framing {
         Some(Frame { part, kind, durable: Lsn(durable), payload, end })
     }
 
-    /// Whether a frame behind `bad` says that the bytes at `bad` were durable once.
+    /// Whether a later frame proves that the bytes at `bad` were once durable.
     pub fn proves_durable(&self, bytes: &[u8], bad: u64) -> bool {
         let lost = Lsn(self.base.0 + bad);
         let mut frames = self.marks(bytes, bad).filter_map(|at| self.frame(bytes, at));
         frames.any(|frame| frame.durable > lost)
     }
 
-    /// The offset below which the file was durable when the frame at `at` was made.
+    /// The offset up to which the file was durable when the frame at `at` was encoded.
     pub fn durable_before(&self, bytes: &[u8], at: u64) -> u64 {
         self.frame(bytes, at).map_or(0, |frame| frame.durable.0.saturating_sub(self.base.0).min(at))
     }
 
-    /// Whether a frame stands at or behind `from`. What the file held in an earlier life is none.
+    /// Whether there is a valid frame at or after `from`. Old frames of a recycled file do not
+    /// count.
     pub fn is_entered(&self, bytes: &[u8], from: u64) -> bool {
         self.marks(bytes, from).any(|at| self.frame(bytes, at).is_some())
     }
 
-    /// Where the last sign of a frame ends that stands at or behind `from`, whole or torn.
+    /// The end offset of the last frame at or after `from`, whether complete or torn.
     pub fn last_sign(&self, bytes: &[u8], from: u64) -> Option<u64> {
         let ends = self.marks(bytes, from).map(|at| {
             let length = bytes.get(at as usize + 4..).and_then(|rest| Reader::new(rest).u16().ok());
@@ -212,8 +213,8 @@ impl Framing {
         ends.max()
     }
 
-    /// The offsets from `from` on at which a frame names its own address: the mark by which one is
-    /// found anywhere.
+    /// The offsets from `from` on at which the `lsn` field would match its own address. This finds
+    /// frames without following the chain of lengths.
     fn marks<'a>(&self, bytes: &'a [u8], from: u64) -> impl Iterator<Item = u64> + use<'a> {
         let base = self.base.0;
         let places = bytes.get(from as usize + 8..).unwrap_or_default().windows(8).zip(from..);
@@ -221,7 +222,7 @@ impl Framing {
     }
 }
 
-/// Whether a frame of the database stands in `bytes` whose file has its base at or behind `known`.
+/// Whether `bytes` contains a valid frame of this database for a file base of `known` or higher.
 pub(crate) fn holds_frame_from(database: &[u8; 16], bytes: &[u8], known: Lsn) -> bool {
     let marks = bytes.windows(8).skip(8).zip(0u64..);
     marks.into_iter().any(|(mark, at)| {
@@ -232,7 +233,7 @@ pub(crate) fn holds_frame_from(database: &[u8; 16], bytes: &[u8], known: Lsn) ->
     })
 }
 
-/// The offset behind a record of `payload` bytes that is encoded at `at`.
+/// The end offset of a record with `payload` bytes that is encoded at `at`.
 pub fn end_of(at: u64, payload: usize) -> u64 {
     let (mut at, mut rest) = (at, payload as u64);
     loop {

@@ -1,4 +1,4 @@
-//! The 64 bytes at the head of every framed file.
+//! The 64-byte header of every framed file.
 //!
 //! ```text
 //! magic 8 | format u16 | flags u16 | 0 u32 | database 16 B | file u64 | base_lsn u64 | 0 12 B | crc32c u32
@@ -9,7 +9,7 @@
 use phantom_base::Lsn;
 use phantom_base::bytes::{Reader, Truncated};
 
-/// Bytes of a file header.
+/// The size of a file header in bytes.
 pub const FILE_HEADER: u64 = 64;
 /// The format that this release writes, and the newest it reads.
 pub const FORMAT: u16 = 1;
@@ -17,11 +17,11 @@ pub const FORMAT: u16 = 1;
 /// A file header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileHeader {
-    /// What kind of file it is.
+    /// Identifies the kind of file.
     pub magic: [u8; 8],
-    /// The format of what follows.
+    /// The format version of the file.
     pub format: u16,
-    /// The database that it belongs to.
+    /// The id of the database that the file belongs to.
     pub database: [u8; 16],
     /// The file's number.
     pub file: u64,
@@ -30,7 +30,7 @@ pub struct FileHeader {
 }
 
 impl FileHeader {
-    /// The bytes on disk.
+    /// Encodes the header in its on-disk form.
     pub fn encode(&self) -> [u8; FILE_HEADER as usize] {
         let mut out = [0; FILE_HEADER as usize];
         out[..8].copy_from_slice(&self.magic);
@@ -43,7 +43,7 @@ impl FileHeader {
         out
     }
 
-    /// Reads a header; `None` unless it is whole and of the kind `magic`.
+    /// Decodes a header; `None` unless it is intact and has this `magic`.
     pub fn decode(bytes: &[u8], magic: [u8; 8]) -> Option<Self> {
         let (covered, crc) = bytes.get(..FILE_HEADER as usize)?.split_at_checked(60)?;
         if crc32c::crc32c(covered).to_le_bytes() != crc {

@@ -1,13 +1,13 @@
-//! What the log holds, in memory: where each stream's entries and slots lie, and which segment is
-//! still needed by whom.
+//! The in-memory index of the log: the location of each stream's entries and slots, and the
+//! reference counts of segments.
 //!
-//! - Every live entry and every latest slot counts for the segment that holds it; a segment without
-//!   a count and with no unflushed batch may go (`reclaim.rs`).
-//! - A count that was taken away in memory was taken by a record; the segment may go only after that
-//!   record is durable (`freed_at`), or a crash would bring the need back without the bytes.
+//! - Every live entry and the latest value of every slot count as a reference to their segment. A
+//!   segment without references or unflushed batches can be reclaimed (`reclaim.rs`).
+//! - A reference is always dropped by some record. The segment must stay until that record is
+//!   durable (`freed_at`), or a crash would restore the reference without the data.
 //! - Replay and `push` call the same functions, so they cannot disagree.
 //!
-//! Contents of recent entries stay in memory up to a budget; older ones are read from segments.
+//! Recent entries are cached in memory up to a budget; older ones are read from segments.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use phantom_vfs::VfsFile;
 use crate::codec::{APPEND_HEADER, ENTRY_HEADER};
 use crate::record::{Bounds, Entry, Record, Stream};
 
-/// An entry's place.
+/// An entry's term and location, and its content if cached.
 #[derive(Clone, Debug)]
 pub(crate) struct Slotted {
     pub term: u64,
     /// The record that holds it.
     pub lsn: Lsn,
-    /// Where in the record's payload its content begins, and how long it is.
+    /// The offset and length of its content within the record's payload.
     pub at: u32,
     pub len: u32,
     pub cached: Option<Arc<[u8]>>,
@@ -41,10 +41,10 @@ pub(crate) struct StreamState {
     /// The last index released, and its term.
     pub released: u64,
     pub released_term: u64,
-    /// The release record, kept alive while the stream is.
+    /// The address of the latest release record, which is retained as long as the stream exists.
     pub released_lsn: Option<Lsn>,
-    /// Entries are `floor + 1 ..`. Equal to `released` but during replay, where it lies above while
-    /// the records that say so are still to come.
+    /// Entries start at `floor + 1`. Equal to `released` except during replay, when it can be
+    /// higher until the release records have been read.
     pub floor: u64,
     pub entries: VecDeque<Slotted>,
     pub slots: Map<u16, Slot>,
@@ -77,16 +77,16 @@ impl StreamState {
 /// One file of the log.
 pub(crate) struct Segment {
     pub number: u64,
-    /// `None` until its file was made.
+    /// `None` until the file has been created.
     pub file: Option<Arc<dyn VfsFile>>,
-    /// The address behind its last record, trailer included; grows while it is written.
+    /// The end address of its last record, trailer included; grows while it is written.
     pub end: Lsn,
-    /// The address behind its last batch.
+    /// The end address of its last batch.
     pub batches_end: Lsn,
     pub live_entries: u64,
-    /// Slots, node slots and release records.
+    /// The number of live stream slots, node slots and release records.
     pub live_slots: u64,
-    /// The address behind the last record that took a count away.
+    /// The end address of the last record that dropped a reference to this segment.
     pub freed_at: Lsn,
 }
 
@@ -104,14 +104,14 @@ impl Segment {
     }
 }
 
-/// A record does not fit what came before it; impossible unless bytes were lost or made up.
+/// A record is inconsistent with earlier ones, which means lost or corrupt data or a caller's bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Misfit(pub &'static str);
 
 pub(crate) struct Index {
     pub streams: Map<Stream, StreamState>,
     pub node: Map<u64, Slot>,
-    /// By the address of their first byte.
+    /// The segments, by the address of their first byte.
     pub segments: Map<Lsn, Segment>,
     cached: VecDeque<(Stream, u64, Lsn)>,
     cached_bytes: usize,
@@ -132,7 +132,7 @@ impl Index {
         }
     }
 
-    /// Whether a record to push fits what is held; a misfit is the caller's mistake.
+    /// Checks that a record to push is consistent with the index. A failure is the caller's bug.
     pub fn check(&self, record: &Record<'_>) -> Result<(), Misfit> {
         match record {
             Record::Append { stream, first, entries } => match self.streams.get(stream) {
@@ -143,8 +143,8 @@ impl Index {
         }
     }
 
-    /// Takes a record in that lies at `at` and ends at `end`; replay is lenient where the log's
-    /// beginning is gone.
+    /// Applies the record between `at` and `end` to the index. Replay tolerates missing entries,
+    /// because the start of the log may have been reclaimed.
     pub fn apply(
         &mut self,
         record: &Record<'_>,
@@ -198,7 +198,7 @@ impl Index {
         let state = self.streams.entry(stream).or_default();
         let mut gone = VecDeque::new();
         if replay && first > state.released && (first <= state.floor || state.entries.is_empty()) {
-            // What came before, or what this one cuts, lay in segments that are gone.
+            // The earlier entries, or those that this append replaces, were in reclaimed segments.
             gone = std::mem::take(&mut state.entries);
             state.floor = first - 1;
         }
@@ -276,7 +276,8 @@ impl Index {
         (*base, (segment.number, file))
     }
 
-    /// Forgets contents of the oldest entries over the budget; only what segments already hold.
+    /// Evicts the oldest cached entries until the cache fits its budget. Entries that have not been
+    /// written to a segment yet stay.
     pub fn shrink_cache(&mut self, written: Lsn) {
         while self.cached_bytes > self.cache_bytes_max {
             let Some((stream, index, lsn)) = self.cached.front().copied() else { return };
@@ -296,8 +297,8 @@ impl Index {
         self.forget_stale_names();
     }
 
-    /// Entries that were cut or released leave their names in the queue; sweeps them out once they
-    /// outnumber the others, so that a look costs a constant on average.
+    /// Removes truncated and released entries from the eviction queue once they outnumber live
+    /// ones, which keeps the amortised cost constant.
     fn forget_stale_names(&mut self) {
         if self.cached.len() < 1024 || self.cached.len() < 2 * self.live_entries {
             return;
@@ -323,12 +324,13 @@ impl Index {
         state.entry(index).map(|entry| entry.term)
     }
 
-    /// A stream whose beginning is gone without a release; replay has then lost something.
+    /// Whether a stream lacks early entries that were never released, which means that replay lost
+    /// data.
     pub fn without_floor(&self) -> bool {
         self.streams.values().any(|state| state.floor != state.released)
     }
 
-    /// The slots that live in the segment at `base`, as records to write again.
+    /// The live slots of the segment at `base`, as records to rewrite.
     pub fn slots_in(&self, base: Lsn, end: Lsn) -> Vec<OwnedSlot> {
         let inside = |lsn: Lsn| lsn >= base && lsn < end;
         let mut found = Vec::new();
@@ -347,7 +349,7 @@ impl Index {
     }
 }
 
-/// A record to write again, on its own feet.
+/// An owned copy of a slot or release record that is to be rewritten.
 pub(crate) enum OwnedSlot {
     State(Stream, u16, Arc<[u8]>),
     Node(u64, Arc<[u8]>),

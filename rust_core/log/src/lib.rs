@@ -1,18 +1,19 @@
-//! The node's one log: frames, segments, group commit, recovery, reclaim.
+//! The node's shared log: frames, segments, group commit, recovery and space reclamation.
 //!
-//! It is the write-ahead log of the storage engine and the entry log of every replicated group at
-//! once, so that one fsync serves them all. It knows *streams* of numbered entries with slots of
-//! state beside them, and *batches* of operations; it never looks into either.
+//! It is both the storage engine's write-ahead log and the Raft log of every group, so that one
+//! fsync serves them all. It stores *streams* of numbered entries, each with *slots* of state, and
+//! *batches* of operations. It does not interpret their contents.
 //!
-//! - A record is durable before anybody is told so; what survives a crash is a prefix of the log that
-//!   holds everything told (D1, D2).
-//! - The first failed write or sync poisons: no later success is ever reported (D7). After a failed
-//!   sync the kernel calls lost pages clean, so a second try would lie.
-//! - Torn and damaged are told apart by what later frames know to be durable (`recover.rs`).
-//! - A segment goes only when nothing needs it (`reclaim.rs`, D6).
+//! - A record is acknowledged as durable only after it is synced. A crash leaves a prefix of the
+//!   log that contains every acknowledged record.
+//! - The first failed write or sync poisons the log: no later success is reported. After a failed
+//!   sync the kernel marks the lost pages clean, so a retry would falsely succeed.
+//! - Each frame records the durable address, which lets recovery tell a torn write from corruption
+//!   (`recover.rs`).
+//! - A segment is removed only when no batch, entry or slot needs it (`reclaim.rs`).
 //!
-//! It performs I/O only in `open`, `Work::run`, `read`, `reclaim` and `prepare_segment`. It must not
-//! know replication, tables or SQL.
+//! The log performs I/O only in `open`, `Work::run`, `read`, `reclaim` and `prepare_segment`. It
+//! must not know about replication, tables or SQL.
 //!
 //! ```text
 //! push -> queue.rs (frame.rs, codec.rs) -> Work::run -> done -> tickets
@@ -41,16 +42,16 @@ pub use log::{Log, RECORD_BYTES_MAX, Work};
 pub use queue::pace::Paced;
 pub use record::{Bounds, Entries, Entry, Level, Reclaimed, Record, Stream, Ticket};
 
-/// How a log is opened.
+/// The options for `Log::open`.
 #[derive(Clone)]
 pub struct LogOptions {
     /// The database that the log belongs to; frames of another never verify.
     pub database: [u8; 16],
     /// Size of a segment in bytes, a multiple of 32 KiB.
     pub segment_bytes: u32,
-    /// Memory for entries kept for `read`, in bytes.
+    /// The size of the entry cache that serves `read`, in bytes.
     pub entry_cache_bytes: usize,
-    /// For `pending_age` and `pace` alone.
+    /// The clock, used only to measure and pace syncs (`pending_age`, `pace`).
     pub clock: Arc<dyn Clock>,
 }
 
@@ -66,6 +67,6 @@ impl LogOptions {
 pub struct Recovered {
     /// Bytes of segments read.
     pub bytes: u64,
-    /// Bytes cut as a torn tail; none of them was ever acknowledged.
+    /// Bytes truncated as a torn tail; none of them was ever acknowledged.
     pub cut_bytes: u64,
 }

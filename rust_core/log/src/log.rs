@@ -1,8 +1,8 @@
-//! The log itself: one mutex over index and queue, and the steps of work outside it.
+//! The `Log` type: one mutex protects the index and the queue, and I/O runs outside it.
 //!
-//! `push` frames a record into the queue and is done. Whoever has time asks for `work`, runs it and
-//! reports `done`: a worker thread, a step of the inline runtime, or a caller of `commit`. The mutex
-//! is never held over I/O.
+//! `push` only encodes a record into the queue. Any thread can then take an I/O step from `work`,
+//! run it and report the result to `done`: a worker thread, the inline runtime, or a caller of
+//! `commit`. The mutex is never held during I/O.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,27 +26,27 @@ use crate::{
     Ticket, codec,
 };
 
-/// The largest record in bytes: a batch of 48 MiB or an entry of 20 MiB, with room to spare.
+/// The maximum record size in bytes: a batch of 48 MiB or an entry of 20 MiB, plus a margin.
 pub const RECORD_BYTES_MAX: usize = 64 << 20;
 
-/// So many freed files are kept: one for the next segment, and one for that after it.
+/// How many freed files are kept for recycling: enough for the next two segments.
 const FREED_MAX: usize = 2;
 
-/// The log. Shared between threads by reference; no method but `commit`, `read`, `reclaim` and
-/// `prepare_segment` waits for a disk.
+/// The log. Threads share it by reference. Only `commit`, `read`, `reclaim` and `prepare_segment`
+/// block on the disk.
 pub struct Log {
     pub(crate) fs: Arc<dyn Vfs>,
     pub(crate) dir: PathBuf,
     pub(crate) options: LogOptions,
     recovered: Recovered,
     pub(crate) state: Mutex<State>,
-    /// What can be known of it without the lock.
+    /// The status that can be read without the lock.
     pub(crate) told: Arc<Told>,
-    /// A step ended, a segment was made, or the log was poisoned.
+    /// Signalled when an I/O step ends, a segment is created or the log is poisoned.
     pub(crate) stepped: Condvar,
-    /// There is work for a worker.
+    /// Signalled when there is work for a worker.
     wake: Condvar,
-    /// Held by the one who removes segments.
+    /// Held while segments are being removed.
     reclaiming: Mutex<()>,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct State {
     closed: bool,
 }
 
-/// A write or a sync that the log wants done, by whichever thread has time for it.
+/// An I/O step (create a segment, write or sync) that any thread may run.
 pub struct Work(pub(crate) Kind);
 
 pub(crate) enum Kind {
@@ -67,7 +67,7 @@ pub(crate) enum Kind {
 }
 
 impl Work {
-    /// Performs it.
+    /// Performs the I/O.
     pub fn run(&mut self) -> io::Result<()> {
         match &mut self.0 {
             Kind::Make { making, file } => {
@@ -79,7 +79,7 @@ impl Work {
         }
     }
 
-    /// Whether it is a sync: the slow kind.
+    /// Whether this step is a sync, the slow kind of step.
     pub fn is_sync(&self) -> bool {
         matches!(self.0, Kind::Sync { .. })
     }
@@ -94,8 +94,8 @@ impl Work {
 }
 
 impl Log {
-    /// Opens or makes the log in `dir` (which exists). Batches are handed to `sink` with the
-    /// address of their end, in order; streams and slots are kept here.
+    /// Opens or creates the log in `dir`, which must exist. Recovered batches are passed to `sink`
+    /// in order, with their end addresses; streams and slots stay in the log's index.
     pub fn open(
         fs: Arc<dyn Vfs>,
         dir: &Path,
@@ -126,8 +126,8 @@ impl Log {
         self.recovered
     }
 
-    /// Queues records, in order and adjacent; returns the address of their end. Refused whole if one
-    /// is too large or the log is poisoned. All but batches ask for a sync.
+    /// Queues records contiguously and in order, and returns their end address. Rejects all of them
+    /// if one is too large or the log is poisoned. Every kind except a batch requests a sync.
     pub fn push(&self, records: &[Record<'_>]) -> Result<Lsn> {
         for record in records {
             let bytes = codec::encoded_len(record);
@@ -147,33 +147,34 @@ impl Log {
         Ok(end)
     }
 
-    /// The end of what was handed to the operating system.
+    /// The address up to which the log has been handed to the operating system.
     pub fn written(&self) -> Lsn {
         self.state.lock().queue.written
     }
 
-    /// The end of what survives a crash.
+    /// The address up to which the log survives a crash.
     pub fn durable(&self) -> Lsn {
         self.told.durable()
     }
 
-    /// The end of what was pushed.
+    /// The end address of the last record pushed.
     pub fn end(&self) -> Lsn {
         self.told.end()
     }
 
-    /// Why the log takes no more records, if a write or sync failed.
+    /// The cause of the failed write or sync that poisoned the log, if any.
     pub fn poisoned(&self) -> Option<String> {
         if self.told.is_poisoned() { self.state.lock().queue.poisoned.clone() } else { None }
     }
 
-    /// Bytes of all segments.
+    /// The total size of all segments in bytes.
     pub fn bytes(&self) -> u64 {
         let state = self.state.lock();
         state.index.segments.iter().map(|(base, segment)| segment.end.0 - base.0).sum()
     }
 
-    /// Answers `ticket` once everything below `at` has reached `level`; `Durable` asks for a sync.
+    /// Completes `ticket` once everything below `at` has reached `level`. `Durable` requests a
+    /// sync.
     pub fn notify(&self, at: Lsn, level: Level, ticket: Ticket) {
         let mut state = self.state.lock();
         state.queue.notify(at, level, ticket);
@@ -181,12 +182,12 @@ impl Log {
         self.wake_for_work(state);
     }
 
-    /// Takes the tickets answered since the last call, in the order of their addresses.
+    /// Takes the tickets completed since the last call, in the order of their addresses.
     pub fn take_completed(&self) -> Vec<(Ticket, Result<()>)> {
         std::mem::take(&mut self.state.lock().queue.completed)
     }
 
-    /// Asks for one step of work; `None` while another step runs or nothing is wanted.
+    /// Takes the next I/O step; `None` while another step runs or none is due.
     pub fn work(&self) -> Option<Work> {
         let state = &mut *self.state.lock();
         loop {
@@ -206,7 +207,7 @@ impl Log {
         }
     }
 
-    /// Says how a step ended. The first failure poisons the log.
+    /// Reports the result of an I/O step. The first failure poisons the log.
     pub fn done(&self, work: Work, result: io::Result<()>) {
         let mut state = self.state.lock();
         assert!(state.queue.busy, "a step ends that was never handed out");
@@ -247,7 +248,8 @@ impl Log {
         state.queue.has_work() || must_stay(&state)
     }
 
-    /// Performs work on this thread, or waits for whoever does, until all below `at` is at `level`.
+    /// Blocks until everything below `at` has reached `level`. Runs the I/O on this thread unless
+    /// another thread is already running it.
     pub fn commit(&self, at: Lsn, level: Level) -> Result<()> {
         loop {
             {
@@ -272,8 +274,10 @@ impl Log {
         }
     }
 
-    /// Writes an idle record if everything is durable and none stands at the end yet, so that
-    /// damage in the last group cannot pass for a torn tail. Call it after 100 ms without a push.
+    /// Appends an idle record if the log is fully durable and does not already end in one.
+    ///
+    /// The record keeps corruption in the last group commit from being mistaken for a torn tail.
+    /// Call this after 100 ms without a push.
     pub fn push_idle(&self) -> Result<()> {
         let mut state = self.state.lock();
         state.refuse_if_poisoned()?;
@@ -289,22 +293,23 @@ impl Log {
         Ok(())
     }
 
-    /// Age of the oldest unsynced record that somebody wants durable; over 1 s is a disk stall.
+    /// The age of the oldest record that is waiting for a requested sync; over 1 s is a disk stall.
     pub fn pending_age(&self, now: Nanos) -> Nanos {
         self.state.lock().queue.pending_age(now)
     }
 
-    /// How long it takes to be durable, lately and now.
+    /// The typical, recent and current sync latency.
     pub fn pace(&self, now: Nanos) -> Paced {
         self.state.lock().queue.pace.told(now)
     }
 
-    /// How long it has taken each time since it was opened.
+    /// The histogram of sync latencies since the log was opened.
     pub fn syncs(&self) -> Histogram {
         self.state.lock().queue.pace.all
     }
 
-    /// For how long a worker should begin nothing, so that more goes with the next sync.
+    /// How long a worker should wait before its next step, so that the next sync covers more
+    /// records.
     pub fn pause(&self) -> Duration {
         match self.told.rests_until() {
             0 => Duration::ZERO,
@@ -312,7 +317,7 @@ impl Log {
         }
     }
 
-    /// Waits for so long, or until the log was closed; for a worker thread.
+    /// Sleeps for `pause`, or until the log is closed; for a worker thread.
     pub fn rest(&self, pause: Duration) {
         if pause.is_zero() {
             return;
@@ -334,7 +339,8 @@ impl Log {
         }
     }
 
-    /// What the stream holds; `first` 1 and zeros for an unknown one.
+    /// The range of entries that a stream holds. For an unknown stream, `first` is 1 and the rest
+    /// 0.
     pub fn bounds(&self, stream: Stream) -> Bounds {
         self.state.lock().index.bounds(stream)
     }
@@ -344,7 +350,7 @@ impl Log {
         self.state.lock().index.term_at(stream, index)
     }
 
-    /// Bytes of a stream's entries from `first` on.
+    /// The total size in bytes of a stream's entries from `first` on.
     pub fn entry_bytes(&self, stream: Stream, first: u64) -> u64 {
         let state = self.state.lock();
         let Some(stream) = state.index.streams.get(&stream) else { return 0 };
@@ -352,9 +358,8 @@ impl Log {
         held.filter_map(|index| stream.entry(index)).map(|entry| u64::from(entry.len)).sum()
     }
 
-    /// Whether a release up to `upto` ends a stream's need of the segment in which its entries
-    /// begin, and that segment is not the one that is written: then the release may give a file
-    /// back.
+    /// Whether releasing entries up to `upto` could free a file: it would remove the stream's last
+    /// entry from its oldest segment, and that segment is no longer being written.
     pub fn leaves_segment(&self, stream: Stream, upto: u64) -> bool {
         let state = self.state.lock();
         let Some(stream) = state.index.streams.get(&stream) else { return false };
@@ -382,8 +387,8 @@ impl Log {
         self.state.lock().index.streams.keys().copied().collect()
     }
 
-    /// Entries from `from` on, up to `bytes_max` but at least one; none if `from` is past the last.
-    /// Recent ones come from memory, older ones from segments.
+    /// Reads entries from `from` on, up to `bytes_max` but at least one; none if `from` is past the
+    /// last. Recent entries come from memory, older ones from segments.
     pub fn read(&self, stream: Stream, from: u64, bytes_max: usize) -> Result<Entries> {
         let mut found = Entries { first: from, list: Vec::new() };
         let mut cold = Vec::new();
@@ -425,8 +430,8 @@ impl Log {
         Ok(found)
     }
 
-    /// Entries `from` to `last`, which are held, if all are in memory and take so many bytes at most.
-    /// Waits for no disk.
+    /// Returns entries `from` to `last` if all are cached and total at most `bytes_max`. Never
+    /// blocks on the disk.
     pub fn recent(
         &self,
         stream: Stream,
@@ -479,8 +484,8 @@ impl Log {
         }
     }
 
-    /// Gives back the oldest segments that nothing needs: batches below `batches_below` are in
-    /// tables. A few of the files are kept for segments to come.
+    /// Frees the oldest segments that are no longer needed, given that batches below
+    /// `batches_below` have been flushed to tables. A few of the files are kept for recycling.
     pub fn reclaim(&self, batches_below: Lsn) -> Result<Reclaimed> {
         let _one_at_a_time = self.reclaiming.lock();
         let mut done = Reclaimed::default();
@@ -491,7 +496,8 @@ impl Log {
         Ok(done)
     }
 
-    /// Takes the oldest segment out of the index if nothing needs it, else says what does.
+    /// Removes the oldest segment from the index if it is unused; otherwise records why it must
+    /// stay.
     fn next_reclaimable(
         &self,
         batches_below: Lsn,
@@ -519,7 +525,7 @@ impl Log {
     }
 
     fn give_back(&self, base: Lsn, mut segment: Segment) -> Result<()> {
-        // Whoever still reads the file would read what is to come.
+        // A file with a reader must not be recycled: the reader would see the new segment's data.
         let is_read = segment.file.as_mut().is_none_or(|file| Arc::get_mut(file).is_none());
         let keeps = !is_read && self.state.lock().queue.ahead.freed.len() < FREED_MAX;
         match reclaim::give_back(&*self.fs, &self.dir, segment.number, keeps) {
@@ -541,14 +547,14 @@ impl Log {
         }
     }
 
-    /// Ends `wait_for_work` once everything wanted is done.
+    /// Makes `wait_for_work` return false once all requested work is done.
     pub fn close(&self) {
         self.state.lock().closed = true;
         self.wake.notify_all();
     }
 
-    /// Wakes a worker if there is something to do. The lock goes first: one who is woken with the lock
-    /// still held gets it handed over before it runs, and whoever wants it next waits for all of that.
+    /// Wakes a worker if there is work. Unlocks first: otherwise the mutex would be handed to the
+    /// worker before it is scheduled, and other threads would wait for that too.
     pub(crate) fn wake_for_work(&self, state: MutexGuard<'_, State>) {
         let has_work = state.queue.has_work();
         drop(state);
@@ -573,7 +579,7 @@ impl State {
         payload.clear();
         let kind = codec::encode(record, &mut payload);
         let placed = self.queue.place(kind, &payload, || options.clock.monotonic_ns());
-        // A record of megabytes must not stay for ever.
+        // Do not keep a scratch buffer of several megabytes.
         self.scratch = if payload.capacity() > 1 << 20 { Vec::new() } else { payload };
         self.placed(&placed);
         if kind != codec::BATCH {

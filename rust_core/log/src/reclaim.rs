@@ -1,9 +1,10 @@
-//! Which segments may go, oldest first.
+//! Decides which segments can be removed, oldest first.
 //!
-//! A segment goes when it is closed and durable, its batches lie below the flushed address, no
-//! stream has an entry in it, and no slot's latest value is in it. Slots that alone hold it are
-//! written again at the head, and it goes once the copies are durable. One file at a time, with a
-//! sync of the directory each: a gap between segments would read as a lost file.
+//! A segment can be removed when it is closed and durable, its batches are below the flushed
+//! address, and it holds no live entry and no slot's latest value. If only slots retain it, they
+//! are rewritten at the head of the log, and it is removed once the copies are durable. The
+//! directory is synced after each removal, because recovery treats a gap between segments as a lost
+//! file.
 
 use std::path::Path;
 
@@ -16,13 +17,13 @@ use crate::queue::Queue;
 use crate::record::Stream;
 use crate::segment::{path_of, temporary_path_of};
 
-/// What stands in the way of the oldest segment.
+/// The reason, if any, why the oldest segment cannot be removed.
 pub(crate) enum Oldest {
-    /// Nothing: it was taken out of the index.
+    /// The segment is unused and has been taken out of the index.
     Free(Lsn, Segment),
-    /// Slots alone: write those in this range again.
+    /// Only slots retain it: rewrite those in this address range.
     Slots(Lsn, Lsn),
-    /// It is still written, or a record that freed it is not durable yet.
+    /// It is still being written, or a record that freed it is not durable yet.
     Busy,
     Batches,
     Entries,
@@ -61,8 +62,8 @@ pub(crate) fn holders(index: &Index) -> Vec<Stream> {
     streams.map(|(stream, _)| *stream).collect()
 }
 
-/// Takes the file of a segment, which was taken out of the index, out of the log too: removes it, or
-/// keeps it aside.
+/// Deletes the file of a segment that was taken out of the index, or renames it for recycling if
+/// `keeps` is set.
 pub(crate) fn give_back(
     fs: &dyn Vfs,
     dir: &Path,
@@ -79,6 +80,6 @@ pub(crate) fn give_back(
 pub(crate) enum Failed {
     /// The file is still there.
     Remove(Error),
-    /// It may come back after a crash, and a gap with it.
+    /// The directory sync failed: a crash may restore the file and leave a gap.
     Sync(String),
 }

@@ -1,4 +1,4 @@
-//! What the log holds: records, and the words for their parts.
+//! The log's record kinds and the types of its public interface.
 //!
 //! ```text
 //! kind       payload (little endian)
@@ -13,38 +13,39 @@
 //! trailer 9  -
 //! ```
 //!
-//! The log never looks into `ops` or into an entry's bytes.
+//! The log does not interpret `ops` or an entry's bytes.
 
 use phantom_base::Lsn;
 use std::sync::Arc;
 
-/// A numbered sequence of entries with slots of state beside it. The caller chooses the number.
+/// The id of a stream: a sequence of numbered entries plus slots of state. The caller chooses it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Stream(pub u64);
 
-/// An entry to append; its index follows from its place.
+/// An entry to append; its index follows from its position in the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
     /// The term in which it was proposed.
     pub term: u64,
     /// Its content.
     pub bytes: &'a [u8],
-    /// The same, if whoever appends it shares it: then it is kept without a copy.
+    /// The same content in an `Arc`, if the caller has one, so that it can be cached without a
+    /// copy.
     shared: Option<&'a Arc<[u8]>>,
 }
 
 impl<'a> Entry<'a> {
-    /// An entry of somebody's bytes.
+    /// Creates an entry from borrowed bytes, which the log copies.
     pub fn new(term: u64, bytes: &'a [u8]) -> Self {
         Self { term, bytes, shared: None }
     }
 
-    /// An entry of bytes that the log shares from now on.
+    /// Creates an entry whose bytes the log caches without a copy.
     pub fn shared(term: u64, bytes: &'a Arc<[u8]>) -> Self {
         Self { term, bytes, shared: Some(bytes) }
     }
 
-    /// Its content for as long as the log keeps it in memory.
+    /// Returns the content for the entry cache, copying it unless it is shared.
     pub(crate) fn keep(&self) -> Arc<[u8]> {
         self.shared.map_or_else(|| self.bytes.into(), Arc::clone)
     }
@@ -53,7 +54,7 @@ impl<'a> Entry<'a> {
 /// A record to push, or one that was read back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Record<'a> {
-    /// Operations of the engine's plain writes.
+    /// A write batch of the storage engine.
     Batch {
         /// The sequence number of the first operation.
         first_seq: u64,
@@ -62,8 +63,8 @@ pub enum Record<'a> {
         /// Packed operations.
         ops: &'a [u8],
     },
-    /// Entries `first..`. If `first` is at or below the last entry, that one and all after it are
-    /// cut first; `first` is never above the last entry plus one, nor at or below what was released.
+    /// Appends entries from index `first`, replacing any existing entries from there on. `first` is
+    /// at most the last index plus one, and above the last released index.
     Append {
         /// The stream.
         stream: Stream,
@@ -88,29 +89,29 @@ pub enum Record<'a> {
         /// Its new value.
         bytes: &'a [u8],
     },
-    /// Entries up to `index` are not needed any more. An index past the last entry drops all
-    /// entries and lets the stream go on behind it (a snapshot was installed).
+    /// Discards entries up to `index`. An index past the last entry discards all of them, and the
+    /// stream continues after it (a snapshot was installed).
     Release {
         /// The stream.
         stream: Stream,
-        /// The last index to let go.
+        /// The last index to discard.
         index: u64,
         /// The term of the entry at `index`, remembered for `term_at`.
         term: u64,
     },
-    /// Forgets a stream: its entries and its slots.
+    /// Deletes a stream with its entries and slots.
     Drop {
         /// The stream.
         stream: Stream,
     },
 }
 
-/// What a stream holds.
+/// The range of entries that a stream holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bounds {
     /// The first index held; `last + 1` when no entry is held.
     pub first: u64,
-    /// The last index held; 0 of a stream that never had one.
+    /// The last index held; 0 if the stream never had an entry.
     pub last: u64,
     /// The term of the entry at `first - 1`; 0 at the beginning.
     pub term_before: u64,
@@ -125,7 +126,7 @@ pub struct Entries {
     pub list: Vec<(u64, Arc<[u8]>)>,
 }
 
-/// When a ticket is answered.
+/// The durability level at which a ticket completes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// When the record was handed to the operating system.
@@ -134,7 +135,7 @@ pub enum Level {
     Durable,
 }
 
-/// The caller's name for something that waits.
+/// An id that the caller chooses for a `Log::notify` request.
 pub type Ticket = u64;
 
 /// What `reclaim` did.
@@ -142,11 +143,11 @@ pub type Ticket = u64;
 pub struct Reclaimed {
     /// Bytes of removed segments.
     pub freed_bytes: u64,
-    /// Slots written again at the head because they alone held the oldest segment.
+    /// The number of slots rewritten at the head because only they retained the oldest segment.
     pub moved: usize,
-    /// Streams whose entries hold the oldest segment.
+    /// The streams whose entries retain the oldest segment.
     pub holders: Vec<Stream>,
-    /// Whether plain batches hold the oldest segment: a flush would free it.
+    /// Whether unflushed batches retain the oldest segment, so that a flush would free it.
     pub held_by_batches: bool,
     /// The oldest address that the log still holds.
     pub oldest: Lsn,

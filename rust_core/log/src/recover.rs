@@ -1,20 +1,20 @@
-//! Opening a log that exists: what is good, what is torn, what is damaged.
+//! Log recovery: replays the valid records and distinguishes a torn tail from corruption.
 //!
-//! - A segment that another follows, and every segment up to its trailer, must verify whole.
-//! - In the last one, the first bytes that are no frame end the log. If a later frame says that they
-//!   were durable, bytes were lost: that is corruption, and the open is refused, naming file and
-//!   offset. Else they are a torn tail, none of it was ever acknowledged: a trailer and a sync there.
-//! - Files behind it are segments that were made ahead and that no record has entered: they are
-//!   removed. The last of all may have no header: it was being made (by an older release; this one
-//!   gives a file its name last). What such files held in an earlier life counts for nothing: those
-//!   addresses lie before the log's end.
-//! - `*.tmp` are files that have no place in the log; they are removed.
+//! - Every segment but the last must verify completely, up to its trailer.
+//! - In the last segment, the first invalid frame ends the log. If a later frame proves that those
+//!   bytes were durable, they are corrupt, and the open fails with the file and offset. Otherwise
+//!   they are a torn tail that was never acknowledged: recovery writes a trailer there and syncs.
+//! - Later files are preallocated segments without records, and are removed. The very last may lack
+//!   a header if an older release was creating it (this release names a file last). Old frames in a
+//!   recycled file are ignored: their addresses are below the log's end.
+//! - `*.tmp` files are not part of the log and are removed.
 //!
-//! What was read may exist in the page cache alone, if the process ended and the machine did not. A sync
-//! is not enough to make it durable: after a failed one, Linux marks the unwritten pages clean. So the tail
-//! of the last segment is written again and synced before the open reports what the log holds.
+//! If the process died and the machine did not, the data read may exist only in the page cache. A
+//! sync is not enough to make it durable: after a failed one, Linux marks the unwritten pages
+//! clean. So the tail of the last segment is rewritten and synced before the open reports the log's
+//! contents.
 //!
-//! A crash during any of this leaves a log that recovers to the same answer.
+//! Recovery is idempotent: a crash during it leaves a log that recovers to the same state.
 
 use std::io;
 use std::path::Path;
@@ -30,13 +30,13 @@ use crate::record::Record;
 use crate::segment::{path_of, temporary_path_of};
 use crate::{Error, LogOptions, Recovered, Result, codec};
 
-/// The first bytes of a segment.
+/// The magic bytes at the start of a segment.
 pub(crate) const MAGIC: [u8; 8] = *b"PHANTLOG";
 
-/// The address of a new database's first segment: 0 stays before everything.
+/// The address of a new database's first segment. It is above 0 so that 0 precedes all records.
 const FIRST_BASE: Lsn = Lsn(PAGE);
 
-/// Where the log goes on.
+/// The result of recovery: the next segment's number and base, and the end of the log.
 pub(crate) struct Outcome {
     pub next: (u64, Lsn),
     pub end: Lsn,
@@ -90,7 +90,7 @@ fn failed(what: &str, path: &Path, error: &io::Error) -> Error {
 }
 
 impl Recovery<'_> {
-    /// The numbers in the names that end so, in order.
+    /// The sorted numbers of the files whose names have this suffix.
     fn numbers_of(&self, ending: &str) -> Result<Vec<u64>> {
         let names = self.fs.list(self.dir).map_err(|e| failed("list", self.dir, &e))?;
         let mut numbers: Vec<u64> = names
@@ -108,8 +108,8 @@ impl Recovery<'_> {
         self.fs.sync_dir(self.dir).map_err(|e| failed("sync", self.dir, &e))
     }
 
-    /// How many of the segments were ever begun: all up to the last with a frame in it. The first one
-    /// counts in any case, for it says where the log's addresses go on.
+    /// Counts the segments in use: all up to the last that contains a frame. The first always
+    /// counts, because it determines where the log's addresses continue.
     fn count_entered(&mut self, numbers: &[u64]) -> Result<usize> {
         for (i, number) in numbers.iter().enumerate().rev() {
             let path = path_of(self.dir, *number);
@@ -133,8 +133,8 @@ impl Recovery<'_> {
         Ok(0)
     }
 
-    /// Whether a file without a header was never begun: it holds no frame, or only such as lie before
-    /// the segment before it, which it held in an earlier life.
+    /// Whether a file without a header was never used as this segment: it has no frames, or only
+    /// recycled ones from before the previous segment.
     fn is_unmade(&self, bytes: &[u8], before: Option<u64>) -> Result<bool> {
         let mut known = Lsn(0);
         if let (Some(number), false) = (before, mutant!("earlier_life_taken_for_damage")) {
@@ -144,7 +144,7 @@ impl Recovery<'_> {
         Ok(!holds_frame_from(&self.options.database, bytes, known))
     }
 
-    /// No address of this file is used again.
+    /// Moves the next segment's base past this file, so that no address is reused.
     fn go_on_behind(&mut self, header: &FileHeader, len: u64) {
         let used = len.max(u64::from(self.options.segment_bytes)).next_multiple_of(PAGE);
         let next = &mut self.outcome.next.1;
@@ -265,9 +265,9 @@ impl Recovery<'_> {
 }
 
 enum Stop {
-    /// The offset behind the trailer.
+    /// The end offset of the trailer.
     Trailer(u64),
-    /// Where bytes are no frame, and where the last whole record ends.
+    /// The offset of the first invalid frame, and the end of the last complete record.
     At { bad: u64, end: u64 },
 }
 

@@ -1,19 +1,18 @@
-//! The files of segments: made ahead of their time, of those that were freed if there are any.
+//! Creates segment files in advance, recycling freed files when there are any.
 //!
-//! A segment gets its blocks, its header and its name while the one before it is still written, so
-//! that no record waits for that. `Log::prepare_segment` does it on any thread; where none has come
-//! in time, the step is done in line.
+//! A segment gets its blocks, header and name while the previous one is still being written, so
+//! that no record waits for that. `Log::prepare_segment` does this on any thread. If it has not run
+//! in time, the writer creates the segment on demand.
 //!
-//! - A file is made under a name of its own (`N.tmp`) and gets its place in the log last, once its
-//!   header is durable: a file `N.log` without a header is never left behind.
-//! - Its blocks are reserved before a byte is logged there. A disk that has no room for them makes
-//!   nothing ahead; in line the file then grows as it is written, for as long as that goes well.
-//! - A segment that nothing needs gives its file to one that is to come: blocks that were written
-//!   before are the quickest to write. What it held stands behind the new segment's end until it is
-//!   written over; none of it names an address of the new one, so none of it is ever a frame there.
-//! - A failed sync poisons the log here too. Any other failure leaves the log as it was.
+//! - A file is built as `N.tmp` and renamed once its header is durable, so a crash never leaves an
+//!   `N.log` without a header.
+//! - Its blocks are reserved before any record is written. Without enough free space, preallocation
+//!   fails; a file created on demand then grows with each write for as long as it can.
+//! - A reclaimed segment's file is reused, because overwriting existing blocks is fastest. The old
+//!   data remains past the new segment's end, but it carries old addresses and so never verifies.
+//! - A failed sync poisons the log here too. Any other failure leaves the log unchanged.
 //!
-//! A prepared file that no record has entered is no part of the log: `recover.rs` removes it.
+//! A preallocated file without records is not part of the log: `recover.rs` removes it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,41 +25,42 @@ use crate::Log;
 use crate::header::{FORMAT, FileHeader};
 use crate::recover::MAGIC;
 
-/// What is done here, in an error.
+/// The name of this operation in error messages.
 pub(crate) const MAKE: &str = "make a log segment";
 
-/// The file of a segment.
+/// The path of a segment's file.
 pub(crate) fn path_of(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:010}.log"))
 }
 
-/// The name of a file that was a segment or is to become one.
+/// The path of a file that is being prepared or awaits recycling.
 pub(crate) fn temporary_path_of(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:010}.tmp"))
 }
 
-/// A segment to make.
+/// A request to create a segment.
 pub(crate) struct Making {
     pub fs: Arc<dyn Vfs>,
     pub dir: PathBuf,
     pub header: FileHeader,
-    /// The freed segment whose file it gets, if it gets one.
+    /// The number of the freed segment whose file is recycled, if any.
     pub freed: Option<u64>,
-    /// So many bytes of it are reserved.
+    /// The number of bytes to reserve.
     pub bytes: u64,
-    /// Whether it is made although they cannot be.
+    /// Whether a write is waiting for the segment, so that it is created even if the reservation
+    /// fails.
     pub in_line: bool,
 }
 
-/// Why a segment was not made.
+/// The failure to create a segment.
 pub(crate) struct NotMade {
     pub cause: io::Error,
-    /// What the disk was told may be gone: the log ends.
+    /// Whether a sync failed. Data may then be lost, so the log must be poisoned.
     pub is_sync: bool,
 }
 
 impl Making {
-    /// Makes the file, durable under its name.
+    /// Creates the file and makes its header and name durable.
     pub fn run(&self) -> Result<Arc<dyn VfsFile>, NotMade> {
         if let Some(freed) = self.freed {
             let open = |path: &Path| self.fs.open(path, OpenMode::Write, FileClass::Log);
@@ -75,7 +75,7 @@ impl Making {
         self.make_of(self.header.file, |path| self.create(path))
     }
 
-    /// Makes it of a file that has the temporary name of a number.
+    /// Builds the segment from the temporary file with this number.
     fn make_of(
         &self,
         number: u64,
@@ -83,7 +83,7 @@ impl Making {
     ) -> Result<Arc<dyn VfsFile>, NotMade> {
         let temporary = temporary_path_of(&self.dir, number);
         let failed = |cause| {
-            // It must not keep room; what cannot be removed now is removed by the next open.
+            // Free the disk space. If the removal fails, the next open removes the file.
             let _ = self.fs.remove(&temporary);
             NotMade { cause, is_sync: false }
         };
@@ -112,7 +112,7 @@ impl Making {
     fn create(&self, temporary: &Path) -> io::Result<File> {
         match self.fs.create(temporary, FileClass::Log) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                // An earlier try could neither go on nor remove it.
+                // An earlier attempt failed and could not remove the file.
                 self.fs.remove(temporary)?;
                 self.fs.create(temporary, FileClass::Log)
             }
@@ -132,8 +132,8 @@ impl Making {
 }
 
 impl Log {
-    /// Whether a segment should be made ahead: whoever hears it calls `prepare_segment`, on a thread
-    /// that may wait for a disk. Said once for each segment.
+    /// Whether a segment should be preallocated. If so, the caller runs `prepare_segment` on a
+    /// thread that may block on the disk. Returns true once per segment.
     pub fn asks_for_segment(&self) -> bool {
         if !self.told.take_turned() {
             return false;
@@ -144,8 +144,8 @@ impl Log {
         asks
     }
 
-    /// Makes the next segment ready, if none is. Whoever writes goes on meanwhile, and waits for it
-    /// only when the present segment is full. Nobody needs to call it.
+    /// Preallocates the next segment unless one is ready. Writes continue meanwhile, and wait only
+    /// if the current segment fills up. Calling this is optional.
     pub fn prepare_segment(&self) {
         if let Some(making) = self.begin_to_prepare() {
             let made = making.run();

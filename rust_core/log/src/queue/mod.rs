@@ -1,11 +1,11 @@
-//! The queue between `push` and the disk: where the next record goes, what is to be done in which
-//! order, and who waits for it.
+//! The queue between `push` and the disk: assigns addresses, orders the I/O steps and tracks their
+//! waiters.
 //!
-//! A record is framed when it is pushed, so that its address is known at once; it lands in the last
-//! queued write of its segment. One step of work is out at a time. A sync covers everything written
-//! before it was handed out, and what queues meanwhile goes with the next: group commit without a
-//! timer. A segment is closed by a trailer and a sync before a frame enters the next one, whose file
-//! was made ahead (`segment.rs`) or is made now.
+//! A record is framed when it is pushed, so its address is known at once. It joins the last queued
+//! write of its segment. Only one I/O step runs at a time. A sync covers everything written before
+//! it started, and records queued meanwhile share the next sync: group commit without a timer. A
+//! segment is closed with a trailer and a sync before any frame is written to the next one, whose
+//! file is preallocated (`segment.rs`) or created on demand.
 
 pub(crate) mod pace;
 pub(crate) mod told;
@@ -23,21 +23,22 @@ use crate::{Error, Result, codec};
 use pace::Pace;
 use told::Told;
 
-/// A write carries at most so much, or one larger record: a sync of more takes visibly longer.
+/// The size limit of one write, unless a single record is larger. Syncing more takes noticeably
+/// longer.
 const GROUP_BYTES: usize = 256 << 10;
 
 /// The segment that records are pushed to.
 pub(crate) struct Tail {
     pub framing: Framing,
-    /// The offset behind the last record pushed.
+    /// The end offset of the last record pushed.
     pub at: u64,
     pub capacity: u64,
 }
 
-/// A step of work, in the order of the log.
+/// A queued step, in log order.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// What follows is in a new file.
+    /// Starts a new segment file.
     Begin {
         number: u64,
         base: Lsn,
@@ -47,13 +48,13 @@ pub(crate) enum Step {
         bytes: Vec<u8>,
         end: Lsn,
     },
-    /// The trailer was written; what follows is in another file.
+    /// Syncs the segment after its trailer, before the next segment starts.
     Seal,
 }
 
-/// What one step came to, handed out by `next`.
+/// The action that `next` hands out.
 pub(crate) enum Next {
-    /// A segment begins whose file was made ahead: nothing to run.
+    /// Switches to a preallocated segment; needs no I/O.
     Begin {
         base: Lsn,
         file: Arc<dyn VfsFile>,
@@ -75,18 +76,18 @@ pub(crate) enum Next {
     },
 }
 
-/// The segment that is made before it is needed.
+/// The state of segment preallocation.
 #[derive(Default)]
 pub(crate) struct Ahead {
-    /// Its number and its file.
+    /// The number and file of the preallocated segment.
     pub ready: Option<(u64, Arc<dyn VfsFile>)>,
-    /// Somebody makes a segment, ahead or in line.
+    /// Whether a segment is being created, in advance or on demand.
     pub is_making: bool,
-    /// Somebody was told that one is wanted.
+    /// Whether `asks_for_segment` has already requested the preallocation.
     pub is_asked: bool,
-    /// This one could not be made ahead: it is made when it is needed.
+    /// The segment whose preallocation failed; it is created on demand instead.
     pub given_up: Option<u64>,
-    /// Numbers of segments that nothing needs and whose files are to be used again.
+    /// The numbers of reclaimed segments whose files can be recycled.
     pub freed: Vec<u64>,
 }
 
@@ -105,14 +106,14 @@ pub(crate) struct Queue {
     pub end: Lsn,
     pub written: Lsn,
     pub durable: Lsn,
-    /// Somebody wants everything below durable.
+    /// The address up to which a sync has been requested.
     pub wanted: Lsn,
     pub last_is_idle: bool,
     pub poisoned: Option<String>,
     pub pace: Pace,
-    /// What is told of all this without a lock.
+    /// The copy of the status that can be read without the lock.
     pub told: Arc<Told>,
-    /// Beginning and time of the writes that no sync covered.
+    /// The start address and queueing time of each unsynced write.
     unsynced: VecDeque<(Lsn, Nanos)>,
     tickets: [Map<(Lsn, u64), Ticket>; 2],
     tickets_seen: u64,
@@ -120,13 +121,13 @@ pub(crate) struct Queue {
     spare: Vec<u8>,
 }
 
-/// Where a record went.
+/// The location that was assigned to a record.
 pub(crate) struct Placed {
     pub at: Lsn,
     pub end: Lsn,
-    /// The segment that was begun for it: number and base.
+    /// The number and base of the segment that was started for it, if any.
     pub begun: Option<(u64, Lsn)>,
-    /// Where the segment before it ends, if one was begun.
+    /// The end of the previous segment, if a new one was started.
     pub closed: Lsn,
 }
 
@@ -158,7 +159,7 @@ impl Queue {
         }
     }
 
-    /// Frames a record at the end of the log, in a new segment if the present one has no room.
+    /// Frames a record at the end of the log, starting a new segment if the current one is full.
     pub fn place(&mut self, kind: u8, payload: &[u8], now: impl Fn() -> Nanos) -> Placed {
         let begun = self.make_room(payload.len(), &now);
         let closed = self.end;
@@ -212,19 +213,19 @@ impl Queue {
         Some((number, base))
     }
 
-    /// The segment that should be made ahead now, if none is made or ready: number and base.
+    /// The number and base of the segment to preallocate now; `None` if none is needed.
     pub fn wanted_ahead(&self) -> Option<(u64, Lsn)> {
         let ahead = &self.ahead;
         let wanted = ahead.ready.is_none()
             && !ahead.is_making
             && self.poisoned.is_none()
             && ahead.given_up != Some(self.next_number)
-            // One that was begun comes first, and whoever writes makes it.
+            // A segment that is already queued comes first, and the writer creates it.
             && !self.steps.iter().any(|step| matches!(step, Step::Begin { .. }));
         wanted.then_some((self.next_number, self.next_base))
     }
 
-    /// Whether the next step waits for a segment that somebody makes.
+    /// Whether the next step is waiting for another thread to create a segment.
     pub fn awaits_segment(&self) -> bool {
         !self.busy && self.ahead.is_making && matches!(self.steps.front(), Some(Step::Begin { .. }))
     }
@@ -234,7 +235,7 @@ impl Queue {
         let end = frame::end_of(tail.at, 0);
         assert!(end <= tail.capacity, "the trailer ends at {end} of {}", tail.capacity);
         let was_idle = self.last_is_idle;
-        // A closed segment is synced as a whole, so its trailer needs no room in a group.
+        // A closed segment is synced as a whole, so its trailer need not fit into a group.
         let tail = self.tail.as_mut().expect("as above");
         let mut bytes = Vec::new();
         tail.framing.encode(&mut bytes, tail.at, self.durable, codec::TRAILER, &[]);
@@ -248,7 +249,7 @@ impl Queue {
         self.last_is_idle = was_idle;
     }
 
-    /// The next step, if one is due and none is out.
+    /// The next step, if one is due and none is running.
     pub fn next(&mut self) -> Option<Next> {
         if self.busy || self.poisoned.is_some() || self.awaits_segment() {
             return None;
@@ -287,7 +288,7 @@ impl Queue {
         Some(next)
     }
 
-    /// Whether `next` would hand something out.
+    /// Whether `next` would return a step.
     pub fn has_work(&self) -> bool {
         let sync_due = self.wanted > self.durable && self.written > self.durable;
         !self.busy
@@ -330,7 +331,8 @@ impl Queue {
         self.answer();
     }
 
-    /// The first failure ends all: nothing later is ever reported as done.
+    /// Poisons the log after a failure: waiting tickets fail, and no later write is reported as
+    /// done.
     pub fn poison(&mut self, cause: String) {
         let unknown = Error::UnknownOutcome { cause: cause.clone() };
         for tickets in &mut self.tickets {

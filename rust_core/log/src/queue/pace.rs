@@ -1,35 +1,35 @@
-//! How long the log takes to be durable, as its callers see it.
+//! Measures the sync latency that the log's callers see, and paces slow syncs.
 //!
-//! A *turn* begins when something is wanted durable and nothing was, or when the turn before it
-//! ended and something still is; it ends with a sync. So on a busy log a turn is one sync, and on an
-//! idle one a write and its sync.
+//! A *turn* is one measured interval. It begins when a sync is requested and none is pending, or
+//! when the previous turn ends with requests left. It ends when a sync completes. So a turn is one
+//! sync on a busy log, and a write plus its sync on an idle one.
 //!
-//! Where syncs are slow, the next one waits a little after one has ended: whoever was answered by that
-//! one is about to push again, and would else wait for two.
+//! When syncs are slow, the log pauses briefly after each. The callers that were just acknowledged
+//! are about to push again, and would otherwise wait for two syncs.
 
 use std::collections::VecDeque;
 
 use phantom_base::{Histogram, Nanos};
 
-/// So many turns are remembered: a median that one slow sync does not move, and five do.
+/// The window of the median: one slow sync does not move it, and five do.
 const TURNS: usize = 9;
-/// So many of them are recent.
+/// How many of the latest turns count as recent.
 const RECENT: usize = 3;
 
-/// Quicker syncs than this are waited for without a pause between them.
+/// The sync latency below which the log does not pause.
 const PAUSE_FROM_NS: Nanos = 50_000_000;
-/// A pause is so small a part of a turn, and never longer than `PAUSE_MAX_NS`.
+/// A pause is the median turn divided by this, and at most `PAUSE_MAX_NS`.
 const PAUSE_PART: u64 = 25;
 const PAUSE_MAX_NS: Nanos = 40_000_000;
 
-/// What `Log::pace` tells, in nanoseconds.
+/// The sync latencies that `Log::pace` reports, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Paced {
     /// The median of the last turns.
     pub usual: Nanos,
-    /// The longest of the very last ones and the present one: where it was slow a moment ago.
+    /// The longest of the latest few turns and the current one; shows a recent slowdown.
     pub recent: Nanos,
-    /// How long the present turn takes already; 0 if nothing is wanted.
+    /// The duration of the current turn so far; 0 if no sync is pending.
     pub pending: Nanos,
 }
 
@@ -43,12 +43,12 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
-    /// Something is wanted durable.
+    /// Records that a sync was requested.
     pub fn wanted(&mut self, now: Nanos) {
         self.since.get_or_insert(now);
     }
 
-    /// A sync has ended.
+    /// Records that a sync completed.
     pub fn synced(&mut self, now: Nanos) {
         self.ended_at = now;
         if let Some(since) = self.since.take() {
@@ -61,7 +61,7 @@ impl Pace {
         }
     }
 
-    /// Until when nothing should be begun, once a sync has ended; 0 where syncs are quick.
+    /// The time at which the pause after the last sync ends; 0 if syncs are fast.
     pub fn rests_until(&self) -> Nanos {
         let usual = self.usual();
         if usual < PAUSE_FROM_NS {

@@ -1,23 +1,23 @@
-//! What others ask of the log at every turn, told without its lock.
+//! The log's status, published in atomics so that it can be read without the lock.
 //!
-//! The node's thread looks many times a millisecond how far the log is durable, just when the log's
-//! worker is at work with the lock in hand. A thread that waits for a lock gives its core away, and
-//! gets it back when others have had theirs: a tenth of a millisecond, where the answer is one number.
+//! The node's thread polls the durable address many times a millisecond, often while the log's
+//! worker holds the lock. A thread that blocks on a lock is descheduled, which can cost a tenth of
+//! a millisecond just to read one number.
 //!
-//! The queue writes, under the lock of the log; anybody reads.
+//! The queue writes these values under the log's lock; any thread may read them.
 
 use phantom_base::sync::{AtomicBool, AtomicU64, Ordering};
 use phantom_base::{Lsn, Nanos};
 
-/// A few words about the log, each true by itself.
+/// The published status. Each field is valid by itself, but they are not updated together.
 #[derive(Debug)]
 pub(crate) struct Told {
     end: AtomicU64,
     durable: AtomicU64,
-    /// Nothing should be begun before: so much monotonic time.
+    /// The monotonic time before which no I/O step should start.
     rests_until: AtomicU64,
     is_poisoned: AtomicBool,
-    /// A segment was begun or made: another may be wanted ahead.
+    /// Set when a segment is started or created, so that the next may need preallocating.
     has_turned: AtomicBool,
 }
 
@@ -64,7 +64,7 @@ impl Told {
         self.is_poisoned.store(true, Ordering::Release);
     }
 
-    /// Whether a segment was begun or made since the last time.
+    /// Whether a segment was started or created since the last call.
     pub fn take_turned(&self) -> bool {
         self.has_turned.load(Ordering::Acquire) && self.has_turned.swap(false, Ordering::AcqRel)
     }

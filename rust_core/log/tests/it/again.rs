@@ -1,5 +1,5 @@
-//! Files of freed segments that are used again: what they held before is never read, and no crash
-//! on the way loses anything.
+//! Recycling of segment files: their old contents are never read, and no crash during recycling
+//! loses data.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ fn path(number: u64) -> PathBuf {
     PathBuf::from(DIR).join(format!("{number:010}.log"))
 }
 
-/// Makes the slot say `value`, in a record of a size that follows from it.
+/// Sets the slot to `value`, in a record whose size depends on the value.
 fn write(log: &Log, value: u64) -> Result<(), Error> {
     let mut bytes = value.to_le_bytes().to_vec();
     bytes.resize(8 + value as usize * 911 % 7_000, value as u8);
@@ -29,7 +29,7 @@ fn value(log: &Log) -> u64 {
     log.node_state(1).map_or(0, |bytes| u64::from_le_bytes(bytes[..8].try_into().unwrap()))
 }
 
-/// Writes values, frees what is behind and makes segments ahead; `acknowledged` keeps up.
+/// Writes values, reclaims old segments and preallocates new ones; updates `acknowledged`.
 fn script(log: &Log, values: Range<u64>, acknowledged: &mut u64) -> Result<(), Error> {
     for n in values {
         write(log, n)?;
@@ -45,7 +45,7 @@ fn script(log: &Log, values: Range<u64>, acknowledged: &mut u64) -> Result<(), E
     Ok(())
 }
 
-/// A log that has used files again, with one ready that holds old records.
+/// A log that has recycled files, and whose preallocated segment contains old records.
 fn used(fs: &SimFs) -> Log {
     let (log, _) = open(fs).unwrap();
     script(&log, 1..60, &mut 0).unwrap();
@@ -84,7 +84,7 @@ fn a_crash_at_any_change_and_at_any_of_its_recovery_loses_nothing_acknowledged()
                 let (log, _) = open(&copy.crash(again, policy)).unwrap();
                 assert_eq!(value(&log), found, "{at} {policy:?}, then at {again}");
             }
-            // It goes on, over whatever lies behind its end.
+            // The log accepts new records, overwriting the old data past its end.
             script(&log, found + 1..found + 12, &mut 0).unwrap();
             drop(log);
             let (log, _) = open(&image.crash(at, Crash::LoseAll)).unwrap();
@@ -116,11 +116,11 @@ fn nothing_behind_the_end_is_read_whatever_it_is() {
         script(&log, 1..last + 1, &mut 0).unwrap();
         let content = fs.content(&path(1)).unwrap();
         let end = content.iter().rposition(|byte| *byte != 0).unwrap() + 1;
-        // The last bytes of a frame may be zero; the next one is as good as behind it.
+        // A frame may end in zero bytes, so round up to get past it.
         let end = end.next_multiple_of(8);
         let mut behind = match case % 4 {
             0 => old[end..].to_vec(),
-            // Old records right behind the end, their trailer among them or first.
+            // Old records directly after the end, with their trailer among them or first.
             1 => old[64..].to_vec(),
             2 => old[old_end - 24..].to_vec(),
             _ => (end..content.len()).map(|_| random.next_u64() as u8).collect(),
@@ -149,7 +149,7 @@ fn a_file_that_holds_records_of_an_earlier_life_alone_is_no_damage_without_its_h
     let (after, _) = open(&image).unwrap();
     assert_eq!(value(&after), value(&log));
 
-    // With records of this life in it, it is.
+    // Once the file has current records, a bad header is corruption.
     for n in 60..70 {
         write(&log, n).unwrap();
     }

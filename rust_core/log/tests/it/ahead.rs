@@ -1,4 +1,4 @@
-//! Segments made ahead: what happens when that fails, and what is left of it after a crash.
+//! Segment preallocation: its failures, and the files that it leaves after a crash.
 
 use std::path::{Path, PathBuf};
 
@@ -84,7 +84,7 @@ fn what_no_record_has_entered_is_gone_after_an_open_and_its_addresses_with_it() 
     let image = fs.crash(1, Crash::LoseAll);
     let prepared = PathBuf::from(DIR).join("0000000002.log");
     let before = image.content(&prepared).unwrap();
-    // A file on its way to a name goes too.
+    // A temporary file that was not renamed yet is removed too.
     image.create(&PathBuf::from(DIR).join("0000000003.tmp"), phantom_vfs::FileClass::Log).unwrap();
     let (after, _) = open(&image).unwrap();
     assert_eq!(names(&image), ["0000000001.log"]);

@@ -59,12 +59,12 @@ fn what_survives_any_crash_is_a_prefix_that_holds_all_acknowledged() {
         let copy = image.kill(case);
         let (seen, batches) = recover(&image, &context);
         run.check(&seen, &batches, &context);
-        // What an open has shown is as good as promised: it must not need the page cache.
+        // Data that recovery has exposed must be durable, not just in the page cache.
         let (shown, longer) = recover(&image.crash(case, Crash::LoseAll), &context);
         // A removed segment may come back with batches that were in tables.
         assert!(shown == seen && longer.ends_with(&batches), "{context}: shown, then lost");
 
-        // D9: a crash during the recovery, then the same answer.
+        // A crash during recovery must not change the recovered state.
         let recovery_changes = image.changes();
         if recovery_changes > 0 {
             let again = copy.kill(case);
@@ -73,12 +73,13 @@ fn what_survives_any_crash_is_a_prefix_that_holds_all_acknowledged() {
             let third = again.crash(case + 1, POLICIES[random.below(5) as usize]);
             let (again, longer) = recover(&third, &context);
             run.check(&again, &longer, &context);
-            // What a killed process wrote and no open showed may go with the page cache.
+            // Unsynced writes of a killed process may be lost until an open has exposed
+            // them.
             let same = again == seen && longer.ends_with(&batches);
             assert!(killed || same, "{context}: another answer");
         }
 
-        // The log goes on where it was.
+        // The recovered log accepts further writes.
         let (log, _) = open(&image).unwrap();
         let mut on = Run::new();
         on.history = vec![seen];

@@ -1,4 +1,4 @@
-//! Failed calls and rotten bytes: the right error, and nothing acknowledged is lost.
+//! I/O errors and bit rot: the right error is reported, and nothing acknowledged is lost.
 
 use std::path::PathBuf;
 
@@ -146,8 +146,8 @@ fn a_flipped_bit_anywhere_is_named_or_harmless_but_never_read() {
                 }
                 Err(error) => panic!("{file:?} {offset}: {error}"),
                 Ok((log, batches)) => {
-                    // Only the last bytes of the last segment prove nothing about themselves, and
-                    // what was reserved and not written.
+                    // Damage goes undetected only in the last bytes of the last segment, and in
+                    // space that was reserved but not written.
                     let is_last = number == 1 && offset + 60 > used;
                     assert!(is_last || offset > used, "{file:?} {offset}");
                     assert_eq!((observe(&log, 0).unwrap(), batches), truth);

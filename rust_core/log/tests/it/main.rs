@@ -1,4 +1,5 @@
-//! The log under crashes, faults and rot, beside a model of it.
+//! Tests of the log against a model, under crashes, I/O faults
+//! and bit rot.
 #![allow(clippy::unwrap_used, clippy::similar_names)]
 
 mod again;

@@ -29,7 +29,7 @@ pub struct StreamModel {
     pub slots: Map<u16, Vec<u8>>,
 }
 
-/// What a log holds; batches by their number alone.
+/// The contents of a log; batches are represented by their numbers only.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Model {
     pub streams: Map<u64, StreamModel>,
@@ -99,7 +99,7 @@ pub fn observe(log: &Log, last_batch: u64) -> Result<Model, Error> {
     Ok(model)
 }
 
-/// Lets some entries of the model go; returns what to tell the log.
+/// Releases some entries in the model; returns the index and term for the release record.
 fn release(state: &mut StreamModel, random: &mut SeededRandom) -> (u64, u64) {
     let last = state.floor + state.entries.len() as u64;
     let beyond = random.one_in(6);
@@ -118,7 +118,7 @@ fn release(state: &mut StreamModel, random: &mut SeededRandom) -> (u64, u64) {
 pub struct Run {
     pub history: Vec<Model>,
     pub acknowledged: usize,
-    /// Batches up to this number are in imagined tables.
+    /// Batches up to this number count as flushed to tables.
     pub flushed: u64,
     flushed_lsn: Lsn,
 }
@@ -141,7 +141,7 @@ impl Run {
                     }
                 }
                 1 => {
-                    // A flush: the log is durable to it first (D5).
+                    // Simulate a flush, which first makes the log durable.
                     log.commit(log.end(), Level::Durable)?;
                     self.acknowledged = self.history.len() - 1;
                     self.flushed = self.history.last().unwrap().last_batch;
@@ -170,7 +170,7 @@ impl Run {
         let stream = Stream(number);
         let size = if random.one_in(12) { random.below(70_000) } else { random.below(600) };
         let bytes: Vec<u8> = (0..size).map(|i| (i ^ number) as u8).collect();
-        // It is in the history before the push: a push that fails may have happened or not.
+        // Update the history before the push, because a failed push may still take effect.
         let state = model.streams.entry(number).or_default();
         let last = state.floor + state.entries.len() as u64;
         match random.below(8) {
@@ -228,7 +228,7 @@ impl Run {
         Ok(())
     }
 
-    /// Asserts that what was recovered is a prefix of the pushes that holds all acknowledged.
+    /// Asserts that the recovered state is a prefix of the pushes with all acknowledged ones.
     pub fn check(&self, seen: &Model, batches: &[u64], context: &str) {
         let allowed = &self.history[self.acknowledged..];
         let mut seen = seen.clone();

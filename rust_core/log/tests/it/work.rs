@@ -1,4 +1,4 @@
-//! Group commit: who is told what, when.
+//! Group commit: which tickets complete, when, and with what result.
 
 use std::path::PathBuf;
 
@@ -133,7 +133,8 @@ fn addresses_go_on_after_everything_was_reclaimed() {
         assert!(log.end() >= end, "round {round}: {} after {end}", log.end());
         log.reclaim(Lsn(u64::MAX)).unwrap();
         end = log.push(&[Record::Batch { first_seq: 1, count: 1, ops: &large }]).unwrap();
-        // The next segment is planned and not made: what is before it must stay.
+        // The next segment is queued but has no file yet, so the previous one
+        // must stay.
         log.commit(end, Level::Durable).unwrap();
         log.push(&[Record::Batch { first_seq: 2, count: 1, ops: &large }]).unwrap();
         log.reclaim(Lsn(u64::MAX)).unwrap();
