@@ -1,4 +1,4 @@
-//! The packed batch: one form in the log, in memory and on its way between crates.
+//! The packed write batch: one encoding for the log, for memory and between crates.
 //!
 //! ```text
 //! op   kind u8 | flags u8 (0) | keyspace u16 | key_len u32 | value_len u32 | key | value
@@ -12,40 +12,40 @@ use phantom_base::bytes::{Reader, Truncated};
 
 use crate::{Error, Keyspace, Result};
 
-/// Longest key in bytes, timestamp included.
+/// The maximum key length in bytes, timestamp included.
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
-/// Longest value in bytes.
+/// The maximum value length in bytes.
 pub const VALUE_BYTES_MAX: usize = 16 << 20;
-/// Longest batch in bytes: a record fits a segment of its own.
+/// The maximum batch size in bytes, so that its log record fits in a segment of its own.
 pub const BATCH_BYTES_MAX: usize = 48 << 20;
 
-/// Bytes of an operation before its key.
+/// The size of an operation's header in bytes.
 pub const OP_HEADER_BYTES: usize = 12;
 
-/// What an operation does.
+/// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OpKind {
     /// Sets a value.
     Put = 1,
-    /// Takes it away.
+    /// Deletes a key.
     Delete = 2,
 }
 
 /// One operation of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Op<'a> {
-    /// What it does.
+    /// Whether it is a put or a delete.
     pub kind: OpKind,
-    /// Where.
+    /// The keyspace that it writes to.
     pub keyspace: Keyspace,
     /// The whole key, with its timestamp if versioned.
     pub key: &'a [u8],
-    /// The value; empty of a delete.
+    /// The value; empty for a delete.
     pub value: &'a [u8],
 }
 
 impl Op<'_> {
-    /// The timestamp of its version; only where there are versions.
+    /// The timestamp of the version. Only meaningful in a versioned keyspace.
     pub fn timestamp(&self) -> u64 {
         crate::key::split(self.key).1
     }
@@ -66,12 +66,12 @@ impl Batch {
         Self::default()
     }
 
-    /// An empty batch whose operations follow on `head`, in the same buffer.
+    /// Creates an empty batch that appends its operations to `head`, in the same buffer.
     pub fn behind(head: Vec<u8>) -> Self {
         Self { start: head.len(), bytes: head, count: 0 }
     }
 
-    /// What it was begun behind, and the packed form.
+    /// Returns the buffer: the `head` given to `behind`, if any, then the packed operations.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
@@ -86,7 +86,7 @@ impl Batch {
         self.push(OpKind::Delete, keyspace, key, None, &[])
     }
 
-    /// Adds a version: the key of a versioned keyspace gets its timestamp here.
+    /// Adds a put in a versioned keyspace, appending the timestamp to the key.
     pub fn put_at(&mut self, keyspace: Keyspace, key: &[u8], ts: u64, value: &[u8]) -> &mut Self {
         self.push(OpKind::Put, keyspace, key, Some(ts), value)
     }
@@ -101,17 +101,17 @@ impl Batch {
         self.bytes.get(self.start..).expect("it was begun there")
     }
 
-    /// How many operations it has.
+    /// The number of operations.
     pub fn count(&self) -> u32 {
         self.count
     }
 
-    /// Whether it has none.
+    /// Whether the batch has no operations.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Takes everything out and keeps the room.
+    /// Removes all operations and keeps the allocation.
     pub fn clear(&mut self) {
         self.bytes.truncate(self.start);
         self.count = 0;
@@ -141,7 +141,7 @@ impl Batch {
     }
 }
 
-/// Reads packed operations one by one; bytes of somebody else may be wrong.
+/// An iterator over packed operations. It validates them, since the bytes may be malformed.
 #[derive(Clone, Debug)]
 pub struct Ops<'a>(Reader<'a>);
 

@@ -1,8 +1,8 @@
-//! The block cache: unpacked blocks by (file, offset), weighted in bytes.
+//! The block cache: decompressed blocks by (file, offset), weighted by their size.
 //!
-//! Its hasher and the number of its shards are fixed, so that one seed is one run. Eviction is
-//! `quick_cache`'s (S3-FIFO like). Files are numbered once and for all, so a block of a removed file is
-//! never asked for again and ages out.
+//! The hasher and the number of shards are fixed, so that simulations are deterministic. Eviction
+//! is `quick_cache`'s (similar to S3-FIFO). File numbers are never reused, so the blocks of a
+//! removed file need no invalidation and simply age out.
 
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use quick_cache::{OptionsBuilder, Weighter};
 use crate::table::Block;
 
 const SHARDS: usize = 8;
-/// What an average block weighs; only sizes the cache's tables.
+/// The average block size; used only to size the cache's hash tables.
 const BLOCK_BYTES: u64 = 4 << 10;
 
 type Key = (u64, u64);
@@ -28,8 +28,8 @@ impl Weighter<Key, Arc<Block>> for Bytes {
     }
 }
 
-/// Mixes the two numbers of a key by a 128-bit multiplication (as wyhash does): the names are ours,
-/// so nobody chooses them to collide, and a general hasher would cost more than the look-up.
+/// Mixes the two numbers of a key by a 128-bit multiplication, as wyhash does. Users cannot choose
+/// keys to collide, and a general hasher would cost more than the look-up.
 #[derive(Default)]
 struct Mix(u64);
 
@@ -84,12 +84,12 @@ impl BlockCache {
         self.blocks.insert((file, offset), block);
     }
 
-    /// Changes how much it may hold.
+    /// Sets the capacity in bytes.
     pub fn resize(&self, bytes: u64) {
         self.blocks.set_capacity(bytes);
     }
 
-    /// Bytes held, hits, misses.
+    /// The bytes cached, the number of hits and the number of misses.
     pub fn counts(&self) -> (u64, u64, u64) {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         (self.blocks.weight(), count(&self.hits), count(&self.misses))

@@ -1,4 +1,4 @@
-//! What can go wrong in the engine, as values.
+//! The errors of the storage engine.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,39 +11,39 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// An operating error of the engine.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The log's.
+    /// An error of the log.
     #[error(transparent)]
     Log(#[from] phantom_log::Error),
-    /// Bytes on disk are not what was written. Nothing was skipped or cut.
+    /// Bytes on disk differ from what was written. Nothing was skipped or truncated.
     #[error("{} is damaged at byte {offset}: {what}", file.display())]
     Corruption {
         /// The damaged file.
         file: PathBuf,
-        /// Where in it, in bytes.
+        /// The byte offset of the damage.
         offset: u64,
         /// Which check failed.
         what: &'static str,
     },
-    /// The manifest could not be written; the engine takes nothing more until it is opened anew.
+    /// The manifest could not be written; the engine rejects all writes until it is reopened.
     #[error("the engine takes no more writes: {cause}")]
     Poisoned {
         /// The failed call.
         cause: String,
     },
-    /// A file could not be read or written; nothing was lost by it.
+    /// A file could not be read or written. No data was lost.
     #[error("{what}: {kind}")]
     Io {
         /// The call and its file.
         what: String,
-        /// The system's reason.
+        /// The operating system's error.
         kind: io::ErrorKind,
     },
-    /// The free disk is below the reserve; deletes and compaction go on.
+    /// Free disk space is below the reserve; deletes and compaction continue.
     #[error("{free} bytes are free on the disk, and {reserve} are kept in reserve")]
     DiskFull {
-        /// What is free.
+        /// The free space in bytes.
         free: u64,
-        /// What is kept.
+        /// The reserve in bytes.
         reserve: u64,
     },
     /// Flushes and compactions are too far behind; nothing was written.
@@ -51,26 +51,26 @@ pub enum Error {
     Stalled {
         /// Memtables that wait for a flush.
         frozen: usize,
-        /// Tables of level 0, of the worst keyspace.
+        /// The largest number of level 0 tables in any keyspace.
         l0: usize,
     },
     /// A key, value or batch is over its limit.
     #[error("{what} of {bytes} bytes is over the limit of {limit}")]
     TooLarge {
-        /// What it is.
+        /// Which of the three is too large.
         what: &'static str,
         /// Its size in bytes.
         bytes: usize,
-        /// What is allowed.
+        /// The limit in bytes.
         limit: usize,
     },
-    /// An argument cannot be meant.
+    /// An argument is invalid.
     #[error("{what}")]
     InvalidArgument {
-        /// What is wrong with it.
+        /// A description of the problem.
         what: String,
     },
-    /// Another process, or another engine of this one, has the directory.
+    /// Another process, or another engine in this process, has locked the directory.
     #[error("{} is in use", dir.display())]
     InUse {
         /// The directory.
@@ -82,10 +82,10 @@ pub enum Error {
         /// Its number.
         keyspace: u16,
     },
-    /// A file of a newer release, or an operation that this one does not have.
+    /// A file was written by a newer release, or an operation is of an unknown kind.
     #[error("{what}")]
     Unsupported {
-        /// What is not known.
+        /// A description of the unsupported content.
         what: String,
     },
 }
@@ -96,12 +96,12 @@ impl Error {
         Self::Io { what: what.into(), kind: error.kind() }
     }
 
-    /// Whether only room on the disk was missing: nothing was done, and it may be tried again.
+    /// Whether the only problem was a lack of free space: nothing changed, and a retry is safe.
     pub fn is_disk_full(&self) -> bool {
         matches!(self, Self::DiskFull { .. } | Self::Io { kind: io::ErrorKind::StorageFull, .. })
     }
 
-    /// The code that travels.
+    /// The SQLSTATE that clients receive for this error.
     pub fn sqlstate(&self) -> SqlState {
         match self {
             Self::Log(error) => error.sqlstate(),

@@ -1,8 +1,8 @@
 //! Internal keys: a user key and a tag, `seq << 8 | kind`.
 //!
-//! Order: user keys bytewise, then tags descending, so that of one key the newest write comes first.
-//! In a versioned keyspace the user key is `logical key | be64(!timestamp)`: of one logical key the
-//! newest timestamp comes first. Filters hash logical keys.
+//! Internal keys sort by user key, bytewise, then by descending tag, so a key's newest write comes
+//! first. In a versioned keyspace the user key is `logical key | be64(!timestamp)`, so a logical
+//! key's newest timestamp comes first. Bloom filters hash logical keys.
 
 use std::cmp::Ordering;
 
@@ -21,7 +21,7 @@ pub(crate) fn tag(seq: u64, kind: OpKind) -> u64 {
     seq << 8 | kind as u64
 }
 
-/// The tag that sorts before all writes up to `seq`: what a read seeks.
+/// The tag that a read seeks to: it sorts before all writes up to `seq`.
 pub(crate) fn read_tag(seq: u64) -> u64 {
     seq << 8 | 0xFF
 }
@@ -40,7 +40,7 @@ pub(crate) fn compare(a: (&[u8], u64), b: (&[u8], u64)) -> Ordering {
     order(a.0, b.0).then_with(|| b.1.cmp(&a.1))
 }
 
-/// The order of keys, bytewise. They are short: a call for each costs more than to look at them here.
+/// Compares keys bytewise. Keys are short, so this loop is cheaper than a call to `memcmp`.
 #[inline]
 pub(crate) fn order(mut a: &[u8], mut b: &[u8]) -> Ordering {
     while let (Some((x, after_x)), Some((y, after_y))) =
@@ -55,7 +55,7 @@ pub(crate) fn order(mut a: &[u8], mut b: &[u8]) -> Ordering {
     differs.map_or_else(|| a.len().cmp(&b.len()), |(x, y)| x.cmp(y))
 }
 
-/// Whether two keys are one. Neighbours mostly differ in their last bytes, which are compared here.
+/// Whether two keys are equal. Neighbours usually differ at the end, so that is compared first.
 #[inline]
 pub(crate) fn is_same(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.last_chunk::<8>() == b.last_chunk::<8>() && a == b
@@ -74,7 +74,7 @@ pub(crate) fn split(key: &[u8]) -> (&[u8], u64) {
     }
 }
 
-/// What filters know a key by.
+/// The hash of a logical key for Bloom filters.
 pub(crate) fn filter_hash(logical: &[u8]) -> u64 {
     xxh3_64(logical)
 }

@@ -1,19 +1,20 @@
-//! The storage engine: memtable, tables, manifest, compaction, snapshots.
+//! The storage engine: memtables, tables, manifest, compaction and snapshots.
 //!
-//! A log-structured merge tree over keyspaces with fixed numbers. A keyspace is fed by plain batches,
-//! which go through the node's log, or by streams, whose entries the log already holds; never by
-//! both, so a replay needs no order between the two.
+//! It is a log-structured merge tree over numbered keyspaces. A keyspace is fed either by plain
+//! batches, which go through the node's log, or by streams, whose entries are already in the log.
+//! It is never fed by both, so replay needs no order between the two.
 //!
-//! - What was answered survives; what survives is a prefix (D1, D2, by the log). Files and names are
-//!   durable before an edit names them, an edit before what it replaces goes, and the log before a
-//!   flush edit that speaks of it (D3-D6).
-//! - No unverified byte reaches a reader (D8); damage is `Corruption`, with file and offset.
-//! - Readers take no lock and wait for no writer. Reads that must not wait for a disk say so.
-//! - Background work is handed out as jobs; nothing here makes a thread, reads a clock or draws
+//! - A crash leaves a prefix of the log that contains every write acknowledged as durable.
+//! - Files and their names are durable before a manifest edit refers to them. An edit is durable
+//!   before the files that it replaces are removed. The log is durable before a flush edit covers
+//!   it.
+//! - Every byte is verified before a reader sees it; damage is `Corruption`, with file and offset.
+//! - Readers take no lock and wait for no writer. The `_cached` reads never block on the disk.
+//! - Background work is handed out as jobs; nothing here starts a thread, reads a clock or draws
 //!   randomness.
 //!
-//! It must not know replication, transactions or SQL: a versioned key ends in eight bytes that sort
-//! the newest first, and that is all.
+//! The engine must not know about replication, transactions or SQL. It knows only that a versioned
+//! key ends in eight bytes that sort the newest version first.
 //!
 //! ```text
 //! write -> log, memtable/ -> flush (engine/jobs.rs) -> table/ -> compact/ -> table/
@@ -44,17 +45,17 @@ pub use options::{EngineOptions, Keyspace, KeyspaceOptions, Source, disk_reserve
 pub use sight::Sight;
 pub use stats::Stats;
 
-/// A range of keys: `start` is in it, `end` is not; `None` is unbounded. In a versioned keyspace
-/// the keys are without their timestamps.
+/// A key range: `start` is inclusive, `end` exclusive, and `None` unbounded. In a versioned
+/// keyspace the bounds have no timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Span<'a> {
-    /// The first key.
+    /// The inclusive lower bound.
     pub start: Option<&'a [u8]>,
-    /// The key after the last.
+    /// The exclusive upper bound.
     pub end: Option<&'a [u8]>,
 }
 
-/// The order in which an iterator goes.
+/// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
     /// Smallest key first.

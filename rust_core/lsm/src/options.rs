@@ -1,11 +1,11 @@
-//! How an engine is opened: keyspaces and limits, each with its unit and reason.
+//! The engine's options: keyspaces and limits, each with its unit and reason.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::Clock;
 
-/// The number of a keyspace, at most 65,535; the caller fixes it for ever.
+/// The number of a keyspace, at most 65,535. The caller assigns it and must never change it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Keyspace(pub u16);
 
@@ -16,11 +16,11 @@ impl Keyspace {
     pub const PREPARED: Self = Self(2);
     /// The records of intents.
     pub const TRANSACTIONS: Self = Self(3);
-    /// What a group knows of itself.
+    /// The mark of how far each group has applied its log.
     pub const APPLIED: Self = Self(4);
 }
 
-/// By which of the two ways a keyspace is written; never by both.
+/// The write path that feeds a keyspace; each keyspace has exactly one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// `Engine::write`: batches through the log.
@@ -40,55 +40,58 @@ pub struct KeyspaceOptions {
     pub versioned: bool,
 }
 
-/// Everything that `Engine::open` is told.
+/// The options for `Engine::open`.
 #[derive(Clone)]
 pub struct EngineOptions {
-    /// The name of a new database; an existing one keeps its own.
+    /// The id for a new database; an existing one keeps its own.
     pub database: [u8; 16],
-    /// The keyspaces; D, L, T and A by default.
+    /// The keyspaces; by default `DATA`, `PREPARED`, `TRANSACTIONS` and `APPLIED`.
     pub keyspaces: Vec<KeyspaceOptions>,
     /// All memory of the engine in bytes, at least 16 MiB: 3/8 memtables, 1/8 log entries, the rest
     /// filters, indexes and the block cache.
     pub memory_bytes: usize,
     /// Size of a memtable in bytes; 0: `memory_bytes` x 3/32.
     pub memtable_bytes: usize,
-    /// Bytes of log after which a memtable is frozen though it is not full: bounds a restart's
-    /// replay to four times as much.
+    /// The bytes of log after which a memtable is frozen even if it is not full. This bounds the
+    /// replay at a restart to four times as much.
     pub memtable_log_bytes: u64,
-    /// Block cache in bytes, if it shall not follow from `memory_bytes`.
+    /// The size of the block cache in bytes; `None` derives it from `memory_bytes`.
     pub cache_bytes: Option<usize>,
-    /// Raw size of a data block in bytes.
+    /// The uncompressed size of a data block in bytes.
     pub block_bytes: usize,
     /// Size at which a compaction starts its next table.
     pub table_bytes: u64,
     /// Size of level 1 in bytes; each level below is ten times as large.
     pub level_bytes: u64,
-    /// Tables of level 0 of a keyspace at which they are compacted.
+    /// The number of level 0 tables in a keyspace that triggers a compaction.
     pub l0_compact: usize,
-    /// Tables of level 0 of a keyspace at which writes wait.
+    /// The number of level 0 tables in a keyspace at which writes stall.
     pub l0_max: usize,
-    /// Frozen memtables at which writes wait.
+    /// The number of frozen memtables at which writes stall.
     pub frozen_max: usize,
-    /// How long a write may wait for work in the background.
+    /// How long a write may stall before it fails.
     pub stall_max: Duration,
-    /// Whether a write that waits takes the work on itself: where no thread does, or none is free.
+    /// Whether a stalled write runs jobs itself; for when there is no free background thread.
     pub writers_work: bool,
     /// Size of a log segment in bytes, a multiple of 32 KiB.
     pub segment_bytes: u32,
-    /// Free disk in bytes below which writes are refused; `None`: 2 %, 256 MiB to 4 GiB.
+    /// The free space in bytes below which writes are refused; `None` means 2 % of the disk,
+    /// between 256 MiB and 4 GiB.
     pub disk_reserve: Option<u64>,
-    /// For the log's `pending_age` and `pace` alone: nothing in the engine depends on time.
+    /// Used only for the log's `pending_age` and `pace`: nothing in the engine depends on time.
     pub clock: Arc<dyn Clock>,
 }
 
-/// What is kept free on a disk of `total` bytes, unless it is said: room to flush and compact, to
-/// remove what is released, to vote. It covers three memtables and their log many times over.
+/// The free space to reserve on a disk of `total` bytes, unless `said` overrides it.
+///
+/// The reserve lets the node flush, compact, remove released entries and vote. It covers three
+/// memtables and their log many times over.
 pub fn disk_reserve(said: Option<u64>, total: u64) -> u64 {
     said.unwrap_or_else(|| (total / 50).clamp(256 << 20, 4 << 30))
 }
 
 impl EngineOptions {
-    /// The defaults, for a database called `database`.
+    /// The default options for a database with the id `database`.
     pub fn new(database: [u8; 16], clock: Arc<dyn Clock>) -> Self {
         let stream = |id, versioned| KeyspaceOptions { id, source: Source::Stream, versioned };
         Self {

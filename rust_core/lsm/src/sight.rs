@@ -1,19 +1,19 @@
-//! Which versions a read sees: those up to a timestamp, but for some.
+//! Version visibility: a read sees the versions up to a timestamp, with exceptions.
 //!
-//! A version may be written long before it is decided whether it ever counts. Whoever decides gives each such
-//! write a timestamp that nothing else has, and tells each read which of them to pass over, and which it
-//! has written itself.
+//! A version may be written long before its transaction commits or aborts. The caller gives each
+//! such write a unique timestamp, and passes each read the timestamps to skip and those of its own
+//! writes.
 
 use std::sync::Arc;
 
-/// What a read of a versioned keyspace looks at.
+/// The set of versions that a read of a versioned keyspace sees.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sight {
-    /// Versions at or below this timestamp.
+    /// The read timestamp: versions at or below it are visible.
     pub at: u64,
-    /// But none of these; sorted.
+    /// Timestamps that are invisible even at or below `at`; sorted.
     pub hidden: Arc<[u64]>,
-    /// And all of these, wherever they are; sorted.
+    /// Timestamps of the reader's own writes, which are always visible; sorted.
     pub own: Arc<[u64]>,
 }
 
@@ -23,12 +23,12 @@ impl Sight {
         Self { at, ..Self::default() }
     }
 
-    /// The newest timestamp that it can see.
+    /// The newest timestamp that can be visible.
     pub(crate) fn newest(&self) -> u64 {
         self.own.last().map_or(self.at, |own| self.at.max(*own))
     }
 
-    /// Whether it sees a version.
+    /// Whether a version with this timestamp is visible.
     #[inline]
     pub fn sees(&self, timestamp: u64) -> bool {
         if self.hidden.is_empty() && self.own.is_empty() {
@@ -38,7 +38,7 @@ impl Sight {
     }
 
     fn hides(&self, timestamp: u64) -> bool {
-        // Most versions are newer than all of them, or older.
+        // Most versions are outside the range of hidden timestamps.
         let is_within = self.hidden.first().is_some_and(|first| *first <= timestamp)
             && self.hidden.last().is_some_and(|last| timestamp <= *last);
         is_within && self.hidden.binary_search(&timestamp).is_ok()

@@ -1,4 +1,5 @@
-//! What the engine counts, and what `Engine::stats` shows of it.
+//! The engine's counters, and the statistics that `Engine::stats`
+//! returns.
 
 use phantom_base::sync::AtomicU64;
 
@@ -11,7 +12,7 @@ pub(crate) struct Counters {
     pub stalls: AtomicU64,
 }
 
-/// Counters and sizes, of one moment.
+/// The engine's counters and sizes at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Bytes of all tables.
@@ -26,7 +27,7 @@ pub struct Stats {
     pub cache_bytes: u64,
     /// Block look-ups answered by the cache.
     pub cache_hits: u64,
-    /// Block look-ups that it did not answer.
+    /// Block look-ups that missed the cache.
     pub cache_misses: u64,
     /// Bytes of pinned filters and indexes.
     pub pinned_bytes: u64,
@@ -42,7 +43,7 @@ pub struct Stats {
     pub replayed_bytes: u64,
     /// Bytes cut from the log's torn tail by `open`.
     pub cut_bytes: u64,
-    /// Writes that waited for work in the background.
+    /// Writes that stalled for background work.
     pub stalls: u64,
     /// Whether writes are refused because the disk is nearly full.
     pub read_only: bool,

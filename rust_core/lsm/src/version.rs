@@ -1,5 +1,5 @@
-//! What a read looks at: immutable lists of tables by keyspace and level, and the memtables before
-//! them. A change makes a new one; readers keep theirs.
+//! The view that reads use: the memtables, and immutable lists of tables by keyspace and level.
+//! Each change creates a new view, and readers keep the one that they loaded.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl Levels {
         self.levels.iter().enumerate().flat_map(|(i, level)| level.iter().map(move |t| (i, t)))
     }
 
-    /// The same without some tables and with others.
+    /// Returns a copy with some tables removed and others added.
     pub fn changed(&self, removed: &[(usize, u64)], added: &[(usize, Arc<Table>)]) -> Self {
         let mut levels = self.clone();
         let mut changes: Map<usize, Vec<&Arc<Table>>> = Map::new();
@@ -73,13 +73,13 @@ impl Levels {
     }
 }
 
-/// Everything that reads look at, of one moment.
+/// The memtables and tables at one moment.
 #[derive(Clone)]
 pub(crate) struct View {
     pub active: Arc<Memtable>,
-    /// Newest first.
+    /// The memtables that wait for a flush, newest first.
     pub frozen: Vec<Arc<Memtable>>,
-    /// By the keyspace's place in the options.
+    /// The tables of each keyspace, in the order of the options.
     pub levels: Arc<Vec<Levels>>,
 }
 

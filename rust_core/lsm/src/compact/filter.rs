@@ -1,42 +1,45 @@
-//! What a flush or compaction may leave out: only what no read could return.
+//! The compaction filter: a flush or compaction drops only entries that no read could return.
 //!
 //! *Boundaries* are the sequence numbers that reads use: those of the registered snapshots and the
-//! present one. Every later read uses one at or above the present.
+//! current one. Every later read uses one at or above the current one.
 //!
-//! - Of the writes of one key that lie between the same two boundaries, only the newest is kept.
-//! - A delete of a plain keyspace goes when all boundaries see it and no deeper level has the key.
-//! - Versions: of one logical key the newest at or below the collection timestamp is kept (a
-//!   tombstone goes too where no deeper level has the key), all older ones go, if the oldest boundary
-//!   sees the one that hides them. A key's versions are applied in the order of their timestamps.
-//! - Versions that no read sees go at once, and hide nothing.
-//! - Of unwanted and expired spans all versions up to their timestamp go, if the oldest boundary sees them.
+//! - Of the writes to one key between the same two boundaries, only the newest is kept.
+//! - A delete in a plain keyspace is dropped if all boundaries see it and no deeper level has the
+//!   key.
+//! - For each logical key, the newest version at or below the collection timestamp is kept, unless
+//!   it is a tombstone and no deeper level has the key. Older versions are dropped if the oldest
+//!   boundary sees the version that shadows them. A key's versions are applied in timestamp order.
+//! - Void versions, which no read sees, are dropped at once and shadow nothing.
+//! - In unwanted and expired spans, all versions up to the span's timestamp are dropped if the
+//!   oldest boundary sees them.
 //!
-//! It sees entries in order, newest first, and looks at no value.
+//! The filter receives entries in key order, newest first, and never reads values.
 
 use std::sync::Arc;
 
 use super::unwanted::Unwanted;
 use crate::key;
 
-/// What of a keyspace's versions may go.
+/// The garbage collection settings of one keyspace.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Garbage {
     pub rules: Vec<GcRule>,
     /// Counts the changes of `rules`.
     pub epoch: u64,
     pub unwanted: Unwanted,
-    /// The same for another reason, with a timestamp of its own: what is kept for a time.
+    /// Like `unwanted`, with its own timestamp, for data whose retention period has ended.
     pub expired: Unwanted,
 }
 
 impl Garbage {
-    /// Up to which timestamp all versions of a key go, if any do.
+    /// The timestamp up to which all versions of a key are dropped, if there is one.
     fn gone_below(&self, logical: &[u8]) -> Option<u64> {
         self.unwanted.of(logical).max(self.expired.of(logical))
     }
 }
 
-/// A span below whose timestamp old versions are garbage, and some are wherever they are.
+/// The garbage collection rule of a span: versions that are shadowed at `below` are garbage, and so
+/// are void versions at any timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GcRule {
     pub start: Option<Vec<u8>>,
@@ -53,7 +56,7 @@ impl GcRule {
     }
 }
 
-/// What to do with an entry.
+/// The filter's decision for an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Drop,
@@ -72,16 +75,16 @@ pub(crate) struct Filter {
     logical: Vec<u8>,
     /// The timestamps that no read of `logical` sees.
     void: Arc<[u64]>,
-    /// The newest version at or below the collection timestamp was seen.
+    /// The collection timestamp for `logical`, if a rule covers it.
     below: Option<u64>,
     hides_older: bool,
-    /// Up to which timestamp all versions of `logical` go.
+    /// The timestamp up to which all versions of `logical` are dropped.
     gone_below: Option<u64>,
     started: bool,
 }
 
 impl Filter {
-    /// `boundaries` rise and are not empty.
+    /// Creates a filter. `boundaries` must be sorted and not empty.
     pub fn new(boundaries: Vec<u64>, versioned: bool, garbage: Garbage) -> Self {
         assert!(boundaries.is_sorted() && !boundaries.is_empty(), "{boundaries:?}");
         Self {
@@ -99,7 +102,8 @@ impl Filter {
         }
     }
 
-    /// Judges the next entry. `is_bottom`: no deeper level has its logical key.
+    /// Decides whether to keep the next entry. `is_bottom` reports that no deeper level has a
+    /// logical key.
     pub fn judge(&mut self, key: &[u8], tag: u64, is_bottom: impl Fn(&[u8]) -> bool) -> Verdict {
         let seq = key::seq_of(tag);
         let class = self.boundaries.iter().copied().find(|boundary| *boundary >= seq);
@@ -120,7 +124,7 @@ impl Filter {
             return Verdict::Drop;
         }
         if self.started && key == self.key {
-            // Between the same boundaries as a newer write of the key: no read ends here.
+            // A newer write of the key lies between the same boundaries, so no read sees this one.
             if class.is_some() && class == self.class {
                 return Verdict::Drop;
             }
@@ -145,7 +149,7 @@ impl Filter {
         }
     }
 
-    /// Of an entry that every read sees.
+    /// Whether a version that all boundaries see can be dropped.
     fn is_garbage(
         &mut self,
         key: &[u8],

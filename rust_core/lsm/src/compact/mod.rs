@@ -1,5 +1,5 @@
-//! Compaction: what to merge (`pick.rs`), what to leave out (`filter.rs`, `unwanted.rs`), and writing the
-//! result.
+//! Compaction: choosing inputs (`pick.rs`), dropping garbage (`filter.rs`, `unwanted.rs`) and
+//! writing the output tables.
 
 pub(crate) mod filter;
 pub(crate) mod pick;
@@ -25,8 +25,8 @@ pub(crate) struct Output<'a> {
     pub table_bytes: u64,
 }
 
-/// Writes what the filter lets through into tables, in order. The names of the files are given by
-/// `number` and pushed to `made` before each is created, so that a failure can be undone.
+/// Writes the entries that pass the filter into tables, in order. Each file number comes from
+/// `number` and is pushed to `made` before the file is created, so that a failure can be undone.
 pub(crate) fn write_tables(
     merge: &mut Merge,
     filter: &mut Filter,

@@ -1,12 +1,13 @@
-//! Which tables to compact next: a function from the shape of the levels to a choice.
+//! Chooses the next compaction, as a pure function of the levels.
 //!
-//! Leveled: level 0 is due by its number of tables, a deeper one by its bytes; the keyspace and level
-//! with the highest score goes first. Of a level the table is chosen that drags the fewest bytes of
-//! the next one along. A table that nobody wants goes before all that, for it takes no work and no room.
+//! Compaction is leveled. Level 0 is scored by its number of tables and deeper levels by their
+//! size; the keyspace and level with the highest score go first. Within a level, the table with the
+//! least overlap in the next level, relative to its size, is chosen. A table that holds only
+//! unwanted data precedes all of these, because dropping it takes no work and no free space.
 //!
-//! When nothing is due by size, space is: a table that is a quarter garbage, unwanted or old by the collection
-//! timestamps, and one whose old versions may hide a quarter of what lies under it. One compaction a keyspace at a
-//! time.
+//! When no level is too large, compaction reclaims space. It picks a table of which a quarter is
+//! unwanted or collectable, or one whose old versions may shadow a quarter of the entries beneath
+//! it. Each keyspace runs one compaction at a time.
 
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -18,21 +19,21 @@ use super::unwanted::Unwanted;
 use crate::table::Table;
 use crate::version::{LEVELS, Levels};
 
-/// The inputs of a compaction and where its output goes.
+/// The inputs and the output level of a compaction.
 #[derive(Clone)]
 pub(crate) struct Choice {
-    /// The keyspace's place in the options.
+    /// The keyspace's index in the options.
     pub keyspace: usize,
     pub from: usize,
     pub to: usize,
     /// Tables of `from`, then those of `to` that they overlap.
     pub upper: Vec<Arc<Table>>,
     pub lower: Vec<Arc<Table>>,
-    /// Nobody wants what the tables have: they go unread.
+    /// Whether the tables hold only unwanted data, so that they are deleted without being read.
     pub is_unwanted: bool,
 }
 
-/// The sizes that make a level due.
+/// The thresholds at which a level needs compaction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Targets {
     pub l0_tables: usize,
@@ -41,7 +42,7 @@ pub(crate) struct Targets {
 }
 
 impl Choice {
-    /// Whether the tables can go down as they are.
+    /// Whether this is a trivial move: the table goes down a level without being rewritten.
     pub fn is_trivial(&self) -> bool {
         !self.is_unwanted
             && self.from > 0
@@ -55,8 +56,8 @@ impl Choice {
     }
 }
 
-/// Chooses; `busy` are keyspaces at work, `refused` tables that are damaged. `oldest` is the lowest
-/// boundary (filter.rs), `garbage` what may go of a keyspace.
+/// Chooses a compaction, skipping `busy` keyspaces and `refused` (corrupt) tables. `oldest` is the
+/// lowest boundary (`filter.rs`); `garbage` returns a keyspace's collection settings.
 pub(crate) fn pick(
     levels: &[Levels],
     targets: Targets,
@@ -96,7 +97,7 @@ pub(crate) fn pick(
     unread.chain(by_size).chain(by_garbage).find(is_sound)
 }
 
-/// How due a level is, in thousandths.
+/// A level's size relative to its threshold, in thousandths.
 fn score(levels: &Levels, level: usize, targets: Targets) -> u64 {
     if level == 0 {
         return (levels.tables(0).len() * 1_000 / targets.l0_tables.max(1)) as u64;
@@ -117,7 +118,7 @@ fn choose(levels: &Levels, keyspace: usize, from: usize) -> Option<Choice> {
     Some(down(levels, keyspace, from, from_ref(table)))
 }
 
-/// A table below level 0 of which a quarter can go.
+/// Picks a table below level 0 in which a quarter of the entries are collectable.
 fn superseded(levels: &Levels, keyspace: usize, oldest: u64, rules: &[GcRule]) -> Option<Choice> {
     let (level, table) = seen(levels, oldest).find(|(level, table)| {
         let properties = &table.properties;
@@ -128,15 +129,18 @@ fn superseded(levels: &Levels, keyspace: usize, oldest: u64, rules: &[GcRule]) -
     Some(alone(keyspace, level, table, false))
 }
 
-/// Tables of old versions, a quarter as many as lie under them: they go down to what they may hide. Entries are
-/// counted and not bytes, for tombstones are too small to fill a level. Nothing comes up again, so this ends.
+/// Picks tables of old versions with at least a quarter as many entries as lie beneath them, to
+/// merge them with the versions that they may shadow.
+///
+/// Counts entries, not bytes, because tombstones are too small to fill a level. Data only moves
+/// down, so this terminates.
 fn hiding(levels: &Levels, keyspace: usize, oldest: u64, rules: &[GcRule]) -> Option<Choice> {
     let entries = |tables: &[Arc<Table>]| tables.iter().map(|t| t.properties.entries).sum::<u64>();
     let under = |level: usize, upper: &[Arc<Table>]| -> u64 {
         (level + 1..LEVELS).map(|lower| entries(overlapped(levels, lower, upper))).sum()
     };
     let old = || seen(levels, oldest).filter(|(_, t)| is_collected(rules, t, t.properties.newest));
-    // Tables of level 0 lie under each other, and go down together.
+    // Tables of level 0 overlap, so they are compacted together.
     let newest = levels.tables(0);
     let of_newest = old().take_while(|(level, _)| *level == 0).map(|(_, t)| t.properties.entries);
     let of_newest: u64 = of_newest.sum();
@@ -149,7 +153,7 @@ fn hiding(levels: &Levels, keyspace: usize, oldest: u64, rules: &[GcRule]) -> Op
     Some(down(levels, keyspace, level, from_ref(table)))
 }
 
-/// A table below level 0, or all of that, of which nobody wants a quarter.
+/// Picks all of level 0, or one deeper table, if a quarter of it is unwanted.
 fn dropped(levels: &Levels, keyspace: usize, oldest: u64, unwanted: &Unwanted) -> Option<Choice> {
     let newest = seen(levels, oldest).filter(|(level, _)| *level == 0);
     let of_newest: u64 = newest.map(|(_, table)| unwanted.bytes_of(table)).sum();
@@ -162,13 +166,13 @@ fn dropped(levels: &Levels, keyspace: usize, oldest: u64, unwanted: &Unwanted) -
     Some(alone(keyspace, level, table, false))
 }
 
-/// The tables of which every read sees all, with their levels. Others would be rewritten for nothing, again and
-/// again.
+/// The tables whose writes all snapshots see, with their levels. Compacting other tables for
+/// garbage could rewrite them repeatedly without freeing anything.
 fn seen(levels: &Levels, oldest: u64) -> impl Iterator<Item = (usize, &Arc<Table>)> {
     levels.all().filter(move |(_, table)| table.properties.max_seq <= oldest)
 }
 
-/// Whether all keys of a table are collected up to a timestamp, by one rule or by several that touch.
+/// Whether one rule, or several adjacent ones, collect a table's whole key range up to `up_to`.
 fn is_collected(rules: &[GcRule], table: &Table, up_to: u64) -> bool {
     let (mut from, last) = table.logical_bounds();
     while let Some(rule) = rules.iter().find(|rule| rule.below >= up_to && rule.covers(from)) {
@@ -180,7 +184,7 @@ fn is_collected(rules: &[GcRule], table: &Table, up_to: u64) -> bool {
     false
 }
 
-/// The tables of a level below 0 that have keys between the first and the last of others.
+/// The tables of a level (not 0) that overlap the key range of `upper`.
 fn overlapped<'a>(levels: &'a Levels, level: usize, upper: &[Arc<Table>]) -> &'a [Arc<Table>] {
     let smallest = upper.iter().map(|t| t.logical_bounds().0).min();
     let largest = upper.iter().map(|t| t.logical_bounds().1).max();
@@ -190,13 +194,13 @@ fn overlapped<'a>(levels: &'a Levels, level: usize, upper: &[Arc<Table>]) -> &'a
     &tables[start..tables.partition_point(|t| t.logical_bounds().0 <= largest)]
 }
 
-/// Tables that are merged into the next level.
+/// A compaction that merges `upper` into the next level.
 fn down(levels: &Levels, keyspace: usize, from: usize, upper: &[Arc<Table>]) -> Choice {
     let lower = overlapped(levels, from + 1, upper).to_vec();
     Choice { keyspace, from, to: from + 1, upper: upper.to_vec(), lower, is_unwanted: false }
 }
 
-/// A table that stays on its level.
+/// A compaction of one table within its level.
 fn alone(keyspace: usize, level: usize, table: &Arc<Table>, is_unwanted: bool) -> Choice {
     let upper = vec![Arc::clone(table)];
     Choice { keyspace, from: level, to: level, upper, lower: Vec::new(), is_unwanted }

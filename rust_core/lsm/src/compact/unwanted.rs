@@ -1,25 +1,25 @@
-//! Spans of keys that nobody wants any more, whatever lies there: rows of tables that were dropped, and what
-//! was kept for a time that has passed.
+//! Key spans whose data is no longer needed: rows of dropped tables, and data whose retention
+//! period has ended.
 //!
-//! What a merge comes to there it leaves out (`filter.rs`). A table with nothing else goes unread, and one of
-//! which a quarter is so is written anew (`pick.rs`).
+//! Merges drop the entries in these spans (`filter.rs`). A table that holds nothing else is deleted
+//! unread, and one that is a quarter unwanted is rewritten (`pick.rs`).
 
 use std::sync::Arc;
 
 use crate::table::Table;
 
-/// A span of keys: its first, and the one behind its last.
+/// A key range: start inclusive, end exclusive.
 pub type KeySpan = (Vec<u8>, Vec<u8>);
 
-/// Versions in some spans, each up to its own timestamp. Newer versions there are kept.
+/// Spans whose versions can be dropped, each up to its own timestamp. Newer versions are kept.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unwanted {
-    /// Sorted, and apart.
+    /// Sorted and disjoint.
     spans: Arc<[(KeySpan, u64)]>,
 }
 
 impl Unwanted {
-    /// `spans` rise and do not touch.
+    /// `spans` must be sorted, and must neither overlap nor touch.
     pub fn new(spans: Vec<(KeySpan, u64)>) -> Self {
         assert!(
             spans.iter().all(|((start, end), _)| start < end),
@@ -29,26 +29,26 @@ impl Unwanted {
         Self { spans: spans.into() }
     }
 
-    /// The first span that ends behind a key.
+    /// The index of the first span that ends after a key.
     fn at(&self, logical: &[u8]) -> usize {
         self.spans.partition_point(|((_, end), _)| end.as_slice() <= logical)
     }
 
-    /// Up to which timestamp nobody wants a key, if it is in a span.
+    /// The timestamp up to which a key's versions are unwanted, if it is in a span.
     pub fn of(&self, logical: &[u8]) -> Option<u64> {
         let ((start, _), below) = self.spans.get(self.at(logical))?;
         (start.as_slice() <= logical).then_some(*below)
     }
 
-    /// Whether all that a table has is unwanted.
+    /// Whether all of a table's entries are unwanted.
     pub fn has_all_of(&self, table: &Table) -> bool {
         let (first, last) = table.logical_bounds();
         self.of(first).is_some_and(|below| table.properties.newest <= below)
             && self.at(first) == self.at(last)
     }
 
-    /// The bytes of a table's blocks that are unwanted as a whole. A span counts only if the table has
-    /// nothing newer than its timestamp.
+    /// The size of a table's blocks that are entirely unwanted. A span counts only if the table has
+    /// nothing newer than the span's timestamp.
     pub fn bytes_of(&self, table: &Table) -> u64 {
         let (first, last) = table.logical_bounds();
         let spans = self.spans.get(self.at(first)..).unwrap_or_default();

@@ -1,10 +1,9 @@
-//! Background work: flushes and compactions as jobs that any thread may run, and the edits that end
-//! them.
+//! Background jobs: flushes and compactions that any thread may run, and their manifest edits.
 //!
-//! A job writes files, syncs them and their directory (D3), then makes an edit durable (D4, and for a
-//! flush D5 before it), then shows the result to readers, then removes what was replaced. A job that
-//! fails before its edit removes what it wrote and changes nothing; one that fails in its edit ends
-//! all writing.
+//! A job writes its files and syncs them and their directory. A flush also needs the log to be
+//! durable up to the memtable's last write. The job then makes its manifest edit durable, publishes
+//! the result to readers, and only then removes the replaced files. A job that fails before its
+//! edit removes its files and changes nothing. A failure during the edit poisons the engine.
 
 use std::io;
 use std::sync::Arc;
@@ -25,8 +24,7 @@ use crate::table::{Access, Built, Table, TableCursor, path_of};
 use crate::version::View;
 use crate::{Direction, Error, Result};
 
-/// A piece of work in the background: a flush or a compaction. Dropped without a run, it is offered
-/// again.
+/// A background flush or compaction. If it is dropped without being run, it is offered again.
 pub struct Job {
     inner: Arc<Inner>,
     kind: Kind,
@@ -39,8 +37,8 @@ enum Kind {
 }
 
 impl Job {
-    /// Does it. An error undoes it; the work is offered again by `next_job`, after what back-off the
-    /// caller sees fit. Damaged inputs are never offered again.
+    /// Runs the job. On an error it is undone and `next_job` offers it again; the caller chooses
+    /// the back-off. Corrupt inputs are never offered again.
     pub fn run(self) -> Result<()> {
         let result = match &self.kind {
             Kind::Flush(memtable) => self.inner.flush(memtable),
@@ -55,7 +53,7 @@ impl Job {
         result
     }
 
-    /// Whether it is a flush: those go first.
+    /// Whether this is a flush; flushes have priority.
     pub fn is_flush(&self) -> bool {
         matches!(self.kind, Kind::Flush(_))
     }
@@ -74,11 +72,11 @@ impl Drop for Job {
     }
 }
 
-/// What a finished job changes.
+/// The changes that a finished job makes.
 #[derive(Default)]
 struct Change {
     edit: Edit,
-    /// Keyspace's place, level, table.
+    /// The keyspace index, level and table of each addition.
     added: Vec<(usize, usize, Arc<Table>)>,
     removed: Vec<(usize, usize, Arc<Table>)>,
     flushed: Option<Arc<Memtable>>,
@@ -122,7 +120,7 @@ impl Inner {
         self.due(&tree, oldest).is_some()
     }
 
-    /// Flushes every frozen memtable here, or waits for whoever does.
+    /// Flushes every frozen memtable on this thread, or waits for the thread that is flushing it.
     pub(super) fn flush_all(self: &Arc<Self>) -> Result<()> {
         loop {
             let memtable = {
@@ -144,7 +142,7 @@ impl Inner {
 
     fn flush(&self, memtable: &Arc<Memtable>) -> Result<()> {
         let saved = memtable.saved.lock().clone();
-        // D5: a crash must not leave tables ahead of their log.
+        // Sync the log first: a crash must not leave tables ahead of their log.
         self.log.commit(saved.needs.max(saved.batches_end), Level::Durable)?;
         let mut made = Vec::new();
         let change = self.flush_tables(memtable, &mut made).inspect_err(|_| self.undo(&made))?;
@@ -264,7 +262,7 @@ impl Inner {
         Ok((write_tables(&mut merge, &mut filter, &output, is_bottom, number, made)?, epoch))
     }
 
-    /// D3: the names of new tables are durable before an edit names them.
+    /// Makes the names of new tables durable, which must precede the edit that refers to them.
     fn sync_tables(&self, made: &[u64]) -> Result<()> {
         if made.is_empty() {
             return Ok(());
@@ -280,7 +278,7 @@ impl Inner {
         }
     }
 
-    /// Makes the edit durable, then shows it to readers.
+    /// Makes the edit durable, then publishes it to readers.
     fn install(&self, mut change: Change) -> Result<()> {
         let mut manifest = self.manifest.lock();
         self.refuse_if_poisoned()?;

@@ -1,20 +1,18 @@
-//! The engine: one data directory behind one object.
+//! The `Engine` type, which owns one data directory.
 //!
 //! ```text
 //! directory   LOCK  CURRENT  manifest-N  log/N.log  tables/N.tbl  *.tmp (removed at open)
 //! ```
 //!
-//! Locks, always taken in this order: `manifest` (held over I/O), `commit` (order of writes),
-//! `view_change`, `tree`, and last the log's own. Readers take none: they load the view, which a
-//! change replaces as a whole.
+//! The lock order is `manifest` (held during I/O), `commit` (orders writes), `view_change`, `tree`,
+//! and last the log's own lock. Readers take none: they load the view, which each change replaces
+//! atomically.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | open.rs | from a directory to a running engine |
-//! | write.rs | batches and applied entries; when a write waits or is refused |
-//! | read.rs | point reads and scans |
-//! | jobs.rs | flush, compaction, edits |
-//! | snapshot.rs | which sequence numbers reads use |
+//! - `open.rs`: opening and recovery
+//! - `write.rs`: batches, applied entries, write stalls and free space checks
+//! - `read.rs`: point reads and scans
+//! - `jobs.rs`: flushes, compactions and manifest edits
+//! - `snapshot.rs`: the sequence numbers that reads use
 
 mod jobs;
 mod open;
@@ -61,75 +59,77 @@ pub(crate) struct Inner {
     view: ArcSwap<View>,
     /// Held while the view is replaced.
     view_change: Mutex<()>,
-    /// The last write that readers see.
+    /// The sequence number of the last write that readers see.
     visible: AtomicU64,
     commit: Mutex<Commit>,
     snapshots: Mutex<Map<u64, usize>>,
     manifest: Mutex<Manifest>,
     tree: Mutex<Tree>,
-    /// A job ended or became due; waits with `tree`.
+    /// Signalled when a job ends or becomes due; used with the `tree` mutex.
     progress: Condvar,
     next_file: AtomicU64,
     space: Mutex<SpaceCheck>,
     counters: Counters,
-    /// Taken for as long as the engine lives.
+    /// The directory lock, held for as long as the engine lives.
     _lock: Box<dyn Lock>,
 }
 
-/// What writers change, in their order.
+/// The state that writers change, under the lock that orders them.
 struct Commit {
     next_seq: u64,
     positions: Map<u64, u64>,
 }
 
-/// What jobs change.
+/// The state that jobs change.
 struct Tree {
-    /// What the manifest holds.
+    /// The contents of the manifest.
     state: State,
     flushing: bool,
-    /// Keyspaces with a compaction at work.
+    /// Keyspaces with a running compaction.
     busy: Set<usize>,
-    /// Damaged tables: never an input.
+    /// Corrupt tables, which are never compacted.
     refused: Set<u64>,
     garbage: Map<usize, Garbage>,
     poisoned: Option<String>,
 }
 
 struct SpaceCheck {
-    /// Bytes written since the disk was asked.
+    /// Bytes written since free space was last checked.
     since: u64,
     read_only: bool,
 }
 
 impl Engine {
-    /// Opens or makes the database in `dir`, whose parent exists. Replays the log; runs no job.
+    /// Opens or creates the database in `dir`, whose parent must exist. Replays the log; runs no
+    /// job.
     pub fn open(fs: Arc<dyn Vfs>, dir: &Path, options: EngineOptions) -> Result<Self> {
         let inner = open::open(fs, dir, options)?;
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// The database's one log.
+    /// The database's shared log.
     pub fn log(&self) -> &Arc<Log> {
         &self.inner.log
     }
 
-    /// The database's name.
+    /// The database id.
     pub fn database(&self) -> [u8; 16] {
         self.inner.database
     }
 
-    /// The newest position applied under `id`; after an open, the one that tables hold. 0 is none.
+    /// The newest position applied under `id`, or 0 if none. After an open, it is the flushed
+    /// position.
     pub fn position(&self, id: u64) -> u64 {
         self.inner.commit.lock().positions.get(&id).copied().unwrap_or(0)
     }
 
-    /// The position under `id` that tables hold durably.
+    /// The newest position under `id` that has been flushed to tables.
     pub fn flushed_position(&self, id: u64) -> u64 {
         self.inner.tree.lock().state.positions.get(&id).copied().unwrap_or(0)
     }
 
-    /// Lets log entries up to `index` go, but never past the durable position under `id`; returns
-    /// the index released to, if any was.
+    /// Releases a stream's log entries up to `index`, but never past the flushed position under
+    /// `id`. Returns the last index released, if any.
     pub fn release(&self, stream: Stream, id: u64, index: u64) -> Result<Option<u64>> {
         let mut safe = self.flushed_position(id);
         if mutant!("released_above_the_flushed_position") {
@@ -151,11 +151,15 @@ impl Engine {
         self.inner.reclaim()
     }
 
-    /// Compaction of `span` keeps the newest version at or below `below` and all above it. Spans of
-    /// one keyspace may overlap; the same span again replaces its timestamp. Versions at the timestamps
-    /// of `void`, sorted, go wherever they are; of overlapping spans one may have some. Not durable: told
-    /// again after an open. Not asked for by reads: the caller refuses those below first, and no read
-    /// sees what is void.
+    /// Sets the garbage collection rule of `span`: compaction keeps each key's newest version at or
+    /// below `below`, and all newer ones.
+    ///
+    /// Spans of one keyspace may overlap; setting the same span again replaces its rule. Versions
+    /// at the sorted timestamps in `void` are dropped regardless of `below`; only one of several
+    /// overlapping spans may have any.
+    ///
+    /// Rules are not durable and must be set again after an open. Reads do not check them: the
+    /// caller must first refuse reads below `below`, and no read may see a void version.
     pub fn set_gc(&self, k: Keyspace, span: Span<'_>, below: u64, void: Arc<[u64]>) -> Result<()> {
         let keyspace = self.inner.versioned(k)?;
         let owned = |key: Option<&[u8]>| key.map(<[u8]>::to_vec);
@@ -191,9 +195,11 @@ impl Engine {
         }))
     }
 
-    /// Nobody wants versions at or below each span's timestamp, the newest of a key no more than others: rows
-    /// of what was dropped, whose space comes back. Spans rise and are apart; they replace those told before.
-    /// Not durable: told again after an open. The caller sees to it that no read comes there.
+    /// Declares spans of dropped data, so that compaction frees their space. All versions at or
+    /// below a span's timestamp are removed, including each key's newest.
+    ///
+    /// The spans must be sorted and disjoint, and replace the previous ones. They are not durable
+    /// and must be set again after an open. The caller must keep reads out of them.
     pub fn set_unwanted(&self, k: Keyspace, spans: Vec<(KeySpan, u64)>) -> Result<()> {
         let keyspace = self.inner.versioned(k)?;
         let unwanted = Unwanted::new(spans);
@@ -201,9 +207,11 @@ impl Engine {
         Ok(())
     }
 
-    /// Versions at or below `below` have been kept for as long as they are in this span, and go like those that
-    /// nobody wants. It replaces the span told before. Not durable: told again after an open. To a read they are
-    /// there or not: the caller makes no difference.
+    /// Declares that the versions in `span` at or below `below` have expired, so that compaction
+    /// removes them like unwanted ones.
+    ///
+    /// This replaces the previous span. It is not durable and must be set again after an open. A
+    /// read may or may not find expired versions, and the caller must accept both.
     pub fn set_expired(&self, k: Keyspace, below: u64, span: KeySpan) -> Result<()> {
         let keyspace = self.inner.versioned(k)?;
         let expired = Unwanted::new(vec![(span, below)]);
@@ -211,7 +219,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Freezes the memtable, so that the next jobs flush it; nothing if it is empty.
+    /// Freezes the memtable so that the next jobs flush it; does nothing if it is empty.
     pub fn freeze(&self) {
         let mut commit = self.inner.commit.lock();
         self.inner.rotate(&mut commit);
@@ -223,8 +231,8 @@ impl Engine {
         self.inner.flush_all()
     }
 
-    /// A piece of work that is due, flushes first; `None` if all is done or running. At most one
-    /// flush, and one compaction a keyspace, run at a time.
+    /// The next job that is due, flushes first; `None` if all are done or running. At most one
+    /// flush, and one compaction per keyspace, run at a time.
     pub fn next_job(&self) -> Option<Job> {
         Inner::next_job(&self.inner)
     }
@@ -242,7 +250,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Makes everything written durable and leaves an idle record behind it.
+    /// Makes all writes durable and appends an idle record to the log.
     pub fn sync(&self) -> Result<()> {
         let log = &self.inner.log;
         log.commit(log.end(), Level::Durable)?;
@@ -261,7 +269,7 @@ impl Engine {
 }
 
 impl Inner {
-    /// A keyspace's place and options.
+    /// A keyspace's index and options.
     fn keyspace(&self, k: Keyspace) -> Result<(usize, KeyspaceOptions)> {
         let found = self.options.keyspaces.iter().enumerate().find(|(_, options)| options.id == k);
         let (place, options) = found.ok_or(Error::NoSuchKeyspace { keyspace: k.0 })?;
@@ -275,7 +283,7 @@ impl Inner {
         }
     }
 
-    /// Ends all writing: what the manifest holds is unknown now.
+    /// Rejects all further writes, because the manifest's state on disk is now unknown.
     fn poison(&self, what: &str, error: &std::io::Error) -> Error {
         let mut tree = self.tree.lock();
         let cause = tree.poisoned.get_or_insert_with(|| format!("{what}: {error}")).clone();
@@ -290,7 +298,7 @@ impl Inner {
         Ok(self.log.reclaim(below)?)
     }
 
-    /// The block cache gets what memtables, log entries and pinned parts leave of the memory.
+    /// Gives the block cache the memory left by memtables, log entries, filters and indexes.
     fn size_cache(&self, view: &View) {
         if self.options.cache_bytes.is_none() {
             let pinned: u64 =

@@ -1,7 +1,8 @@
-//! From a directory to a running engine: lock, CURRENT, manifest, tables, log, and orphans last.
+//! Opens an engine: takes the lock, reads CURRENT, the manifest, the tables and the log, and
+//! finally removes orphaned files.
 //!
-//! Nothing is removed before the state that does not need it is durable; a crash at any point leaves
-//! a directory that opens to the same state (D9).
+//! A file is removed only after the state that no longer needs it is durable. A crash at any point
+//! of an open leaves a directory that opens to the same state.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -148,8 +149,8 @@ fn failed<'a>(what: &'a str, path: &'a Path) -> impl FnOnce(io::Error) -> Error 
     move |error| Error::io(format!("{what} {}", path.display()), &error)
 }
 
-/// Makes a directory if it is absent, and its name durable: also of one that a crash may have left
-/// with a name that is not.
+/// Creates a directory if it is absent. Always syncs its parent, because an earlier process may
+/// have died before the name was durable.
 fn make_dir(fs: &dyn Vfs, dir: &Path) -> Result<()> {
     match fs.make_dir(dir) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
@@ -172,7 +173,7 @@ fn lock(fs: &dyn Vfs, dir: &Path) -> Result<Box<dyn Lock>> {
     })
 }
 
-/// CURRENT is durable before the first file of log or tables is made.
+/// Fails if log or table files exist without CURRENT, which is always made durable before them.
 fn refuse_a_lost_current(fs: &dyn Vfs, dir: &Path, dirs: &[&PathBuf]) -> Result<()> {
     for other in dirs {
         match fs.list(other) {
@@ -301,7 +302,8 @@ fn manifest_number(name: &str) -> Option<u64> {
     name.strip_prefix("manifest-")?.parse().ok()
 }
 
-/// Removes what no durable state names: old manifests, temporary files, tables of unfinished jobs.
+/// Removes files that no durable state refers to: old manifests, temporary files, and tables of
+/// unfinished jobs.
 fn remove_orphans(
     fs: &dyn Vfs,
     dir: &Path,

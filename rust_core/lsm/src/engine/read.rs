@@ -1,10 +1,10 @@
-//! Reading: point look-ups and scans, without a lock.
+//! Point look-ups and scans, without locks.
 //!
-//! A look-up takes the view first and what is visible second, so that the view holds everything that
-//! it asks for or is an older state as a whole. It goes from the newest source to the oldest: memory,
-//! level 0, then one table a level. A plain key ends at the first answer; a version at the first that
-//! no later source can better, by the newest timestamp of each. Values are not copied: a `Slice` pins
-//! the block or the memtable that it lies in.
+//! A look-up loads the view first and the visible sequence number second. So the view either has
+//! every write up to that number or is a consistent older state. Sources are searched from newest
+//! to oldest: memtables, level 0, then one table per level. A plain look-up stops at the first
+//! match. A versioned one skips each source whose newest timestamp cannot beat the best match so
+//! far. Values are not copied: a `Slice` pins the block or memtable that holds them.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::table::{Access, Block, Found, Table, TableCursor, Version};
 use crate::version::{LEVELS, View};
 use crate::{Direction, Error, Keyspace, Result, Sight, Span};
 
-/// Bytes of a value, pinned where they lie (a cached block or a memtable).
+/// The bytes of a value, pinned in a cached block or a memtable.
 #[derive(Clone)]
 pub struct Slice(Pinned);
 
@@ -49,12 +49,12 @@ impl std::fmt::Debug for Slice {
     }
 }
 
-/// The answer of a read that must not wait for a disk.
+/// The result of a read that must not block on the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cached<T> {
-    /// The answer.
+    /// The result was found in memory.
     Hit(T),
-    /// It takes a disk read: ask again on a thread that may wait.
+    /// A disk read is needed: retry on a thread that may block.
     Miss,
 }
 
@@ -66,7 +66,7 @@ impl<T> Cached<T> {
         }
     }
 
-    /// Of a read that may wait.
+    /// Unwraps the result of a read that was allowed to block.
     fn hit(self) -> T {
         match self {
             Self::Hit(answer) => answer,
@@ -79,11 +79,11 @@ impl<T> Cached<T> {
 type Newest = Option<(u64, Option<Slice>)>;
 
 impl Engine {
-    /// About how many bytes the entries of a keyspace take from one key to before another, in files and in
-    /// memory. No disk is read.
+    /// Estimates the size of a keyspace's entries in `start..end`, in tables and memtables. Does
+    /// not read the disk.
     ///
     /// # Errors
-    /// For a keyspace that there is not.
+    /// Fails if the keyspace does not exist.
     pub fn bytes_between(&self, k: Keyspace, start: &[u8], end: &[u8]) -> Result<u64> {
         let (place, _) = self.inner.keyspace(k)?;
         let view = self.inner.view.load();
@@ -92,11 +92,11 @@ impl Engine {
         Ok(in_memory.chain(tables).sum())
     }
 
-    /// Keys that part a span into pieces of about equal size, in order: fewer than `pieces`, and none where the
-    /// span is as small as a block. No disk is read.
+    /// Returns fewer than `pieces` sorted keys that split a span into parts of about equal size;
+    /// none if the span is as small as a block. Does not read the disk.
     ///
     /// # Errors
-    /// For a keyspace that there is not.
+    /// Fails if the keyspace does not exist.
     pub fn keys_between(
         &self,
         k: Keyspace,
@@ -107,7 +107,7 @@ impl Engine {
         let view = self.inner.view.load();
         let tables = view.levels[place].all().map(|(_, table)| table);
         let tables: Vec<_> = tables.filter(|table| table.overlaps(start, end)).collect();
-        // Those of several tables lie side by side, so some more are wanted.
+        // Samples of different tables interleave, so take more than `pieces`.
         let most = (4 * pieces).div_ceil(tables.len().max(1));
         let of_tables = tables.iter().flat_map(|table| table.marks_between(start, end, most));
         let in_memory = view.memtables().flat_map(|it| it.lists[place].marks_between(start, end));
@@ -128,7 +128,7 @@ impl Engine {
         Ok(keys)
     }
 
-    /// The value of a key of a plain keyspace; of the present state without a snapshot.
+    /// Reads a key of a plain keyspace, from the snapshot or else from the current state.
     pub fn get(&self, at: Option<&Snapshot>, k: Keyspace, key: &[u8]) -> Result<Option<Slice>> {
         self.inner.get(at, k, key, Access::Fill).map(Cached::hit)
     }
@@ -165,7 +165,7 @@ impl Engine {
         self.inner.seen(at, k, key, sight, Access::CachedOnly).map(|found| found.map(existing))
     }
 
-    /// The timestamp of a key's newest version of all, tombstones included: what a write checks.
+    /// The timestamp of a key's newest version, tombstones included; for write conflict checks.
     pub fn newest(&self, at: &Snapshot, k: Keyspace, key: &[u8]) -> Result<Option<u64>> {
         let found = self.inner.version(at, k, key, u64::MAX, Access::Fill)?.hit();
         Ok(found.map(|(ts, _)| ts))
@@ -193,8 +193,8 @@ impl Engine {
         Iter::new(merge, at.seq().0, span, d, view)
     }
 
-    /// Scans a versioned keyspace: of each key the newest version that a read sees. With `since`,
-    /// only keys whose version is newer than that, tombstones included.
+    /// Scans a versioned keyspace, returning each key's newest visible version. With `since`,
+    /// returns only keys whose version is newer than that, tombstones included.
     pub fn scan_at(
         &self,
         at: &Snapshot,
@@ -216,7 +216,7 @@ fn existing(found: Newest) -> Option<(u64, Slice)> {
     found.and_then(|(ts, value)| Some((ts, value?)))
 }
 
-/// A table that the filter lets through, or not.
+/// Whether a table's key range and Bloom filter admit a key.
 fn candidate(table: &Table, logical: &[u8], hash: u64) -> bool {
     table.overlaps(logical, logical) && table.may_contain(hash)
 }
@@ -237,7 +237,7 @@ fn candidates<'a>(
 }
 
 impl Inner {
-    /// The place of a keyspace that has versions.
+    /// The index of a versioned keyspace; an error for a plain one.
     pub(super) fn versioned(&self, k: Keyspace) -> Result<usize> {
         let (keyspace, options) = self.keyspace(k)?;
         if !options.versioned {

@@ -1,7 +1,8 @@
-//! Snapshots: sequence numbers that reads use, registered so that compaction keeps what they see.
+//! Snapshots: sequence numbers that reads use, registered so that compaction keeps their data.
 //!
-//! A snapshot is registered and the boundaries of a compaction are taken under one lock: either the
-//! compaction sees the snapshot, or the snapshot is at least as new as what was visible then.
+//! One lock covers both registering a snapshot and collecting a compaction's boundaries. So either
+//! the compaction sees the snapshot, or the snapshot is at least as new as the compaction's newest
+//! boundary.
 
 use std::sync::Arc;
 
@@ -9,14 +10,15 @@ use phantom_base::sync::Ordering;
 
 use super::{Engine, Inner, Seq};
 
-/// A state of all keyspaces at one sequence number; compaction keeps what it sees until it drops.
+/// The state of all keyspaces at one sequence number. Compaction keeps its data until it is
+/// dropped.
 pub struct Snapshot {
     seq: u64,
     inner: Arc<Inner>,
 }
 
 impl Snapshot {
-    /// The last write that it sees.
+    /// The sequence number of the last write that the snapshot sees.
     pub fn seq(&self) -> Seq {
         Seq(self.seq)
     }
@@ -35,7 +37,7 @@ impl Drop for Snapshot {
 }
 
 impl Engine {
-    /// Pins the present state of all keyspaces.
+    /// Takes a snapshot of all keyspaces.
     pub fn snapshot(&self) -> Snapshot {
         let mut snapshots = self.inner.snapshots.lock();
         let seq = self.inner.visible.load(Ordering::Acquire);
@@ -43,7 +45,7 @@ impl Engine {
         Snapshot { seq, inner: self.inner.clone() }
     }
 
-    /// Pins the present state, and says which position under `id` it holds.
+    /// Takes a snapshot, and returns with it the position applied under `id` at that moment.
     pub fn snapshot_at_position(&self, id: u64) -> (Snapshot, u64) {
         let commit = self.inner.commit.lock();
         let position = commit.positions.get(&id).copied().unwrap_or(0);
@@ -52,7 +54,7 @@ impl Engine {
 }
 
 impl Inner {
-    /// The sequence numbers that reads use now or will: what is visible, and the snapshots.
+    /// The sorted sequence numbers that reads may use: those of snapshots, and the visible one.
     pub(super) fn boundaries(&self) -> Vec<u64> {
         let snapshots = self.snapshots.lock();
         let visible = self.visible.load(Ordering::Acquire);

@@ -1,15 +1,16 @@
-//! Writing: batches through the log, and committed entries that the log already holds.
+//! The write path: batches that go through the log, and committed entries that are already in it.
 //!
-//! - `write`: checked and admitted outside all locks; under the commit lock it gets its sequence
-//!   numbers, is pushed to the log and put into the memtable, and becomes visible; then it waits for
-//!   as much as was asked. A crash may undo a batch that somebody has read and nobody was promised; so
-//!   may a failed write of the log, after which reads go on as before and every write is refused.
-//! - `apply`: logs nothing. Its positions are saved by the flush that saves its writes, and that flush
-//!   waits until the log is durable up to `needs`. `try_apply` waits for nobody.
+//! - `write` validates and admits a batch outside all locks. Under the commit lock the batch gets
+//!   its sequence numbers, is pushed to the log, enters the memtable and becomes visible. Then the
+//!   call waits for the requested durability. So a crash may undo a batch that was read but not
+//!   acknowledged. So may a failed log write, after which reads continue and all writes are
+//!   refused.
+//! - `apply` logs nothing. The flush that saves its writes also saves its positions, and first
+//!   waits until the log is durable up to `needs`. `try_apply` never blocks.
 //!
-//! Writes wait while flushes or compactions are too far behind. The writer takes a job itself if one
-//! is due, so that a runtime without threads never waits for nobody; unless it is told not to, for a
-//! whole compaction may take far longer than what it waits for.
+//! Writes stall while flushes or compactions are too far behind. A stalled writer runs a due job
+//! itself, so that a runtime without threads makes progress. `writers_work` turns this off, because
+//! a whole compaction may take far longer than the stall.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,30 +26,31 @@ use crate::options::disk_reserve;
 use crate::version::View;
 use crate::{Error, Result, Source, key};
 
-/// How often a waiting writer looks again.
+/// How often a stalled writer checks again.
 const STALL_STEP: Duration = Duration::from_millis(20);
-/// Bytes written between two looks at the disk's room.
+/// The bytes written between two checks of free space.
 const SPACE_STEP: u64 = 1 << 20;
 
-/// The number of a write in one engine, 56 bits; never on the wire.
+/// The 56-bit sequence number of a write. It is local to one engine and never sent to peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seq(pub u64);
 
-/// How long `write` waits.
+/// The durability that `write` waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// Not at all: the caller asks `Log::notify` or `Log::commit`.
+    /// No wait: the caller uses `Log::notify` or `Log::commit`.
     Queued,
-    /// Until the operating system has it.
+    /// Wait until the batch has been handed to the operating system.
     Os,
-    /// Until it survives a crash.
+    /// Wait until the batch survives a crash.
     Disk,
 }
 
 impl Engine {
-    /// Writes a batch to keyspaces fed by batches: logged, then in memory, then as durable as asked.
-    /// Returns the last sequence number and the log address behind the batch. Refused whole, or of
-    /// unknown outcome (40003) if the log fails under it.
+    /// Writes a batch to batch-fed keyspaces: logs it, inserts it, and waits for `durability`.
+    ///
+    /// Returns the last sequence number and the batch's end address in the log. A refused batch
+    /// writes nothing. If the log fails while the batch is pending, the outcome is unknown (40003).
     pub fn write(&self, batch: &[u8], durability: Durability) -> Result<(Seq, Lsn)> {
         let inner = &self.inner;
         let count = inner.check(&[batch], Source::Batch)?;
@@ -75,10 +77,12 @@ impl Engine {
         Ok((seq, lsn))
     }
 
-    /// Applies what committed entries say, each a packed batch, to keyspaces fed by streams: all of it or
-    /// nothing. Logs nothing. `positions` are saved with the flush that saves the batches (0 forgets one);
-    /// `needs` is the address behind the newest entry. The writes of one key in a versioned keyspace come
-    /// in the order of timestamps.
+    /// Atomically applies committed entries, each a packed batch, to stream-fed keyspaces. Logs
+    /// nothing.
+    ///
+    /// `positions` are saved by the flush that saves the batches; a position of 0 deletes its id.
+    /// `needs` is the log address at which the newest entry ends. Writes to one key of a versioned
+    /// keyspace must come in timestamp order.
     pub fn apply(&self, batches: &[&[u8]], positions: &[(u64, u64)], needs: Lsn) -> Result<Seq> {
         let inner = &self.inner;
         inner.check(batches, Source::Stream)?;
@@ -87,7 +91,7 @@ impl Engine {
         Ok(inner.apply(&mut inner.commit.lock(), batches, positions, needs))
     }
 
-    /// `apply` for one who must not wait; `None` if it would, and then nothing has happened.
+    /// Like `apply`, but returns `None` and changes nothing if it would have to wait.
     pub fn try_apply(
         &self,
         batches: &[&[u8]],
@@ -109,7 +113,7 @@ impl Engine {
 }
 
 impl Inner {
-    /// Checks batches of the caller's; returns how many operations they have.
+    /// Validates the caller's batches; returns their number of operations.
     fn check(&self, batches: &[&[u8]], source: Source) -> Result<u32> {
         let too_large = |what, bytes, limit| Err(Error::TooLarge { what, bytes, limit });
         let bytes = batches.iter().map(|batch| batch.len()).sum();
@@ -211,7 +215,8 @@ impl Inner {
         self.progress.notify_all();
     }
 
-    /// How far behind the work is, in thousandths of what makes writes wait; with what it counts.
+    /// The backlog in thousandths of the stall threshold, the number of frozen memtables, and the
+    /// largest number of level 0 tables.
     fn debt(&self) -> (usize, usize, usize) {
         let view = self.view.load();
         let frozen = view.frozen.len();
@@ -220,7 +225,8 @@ impl Inner {
         (of(frozen, self.options.frozen_max).max(of(l0, self.options.l0_max)), frozen, l0)
     }
 
-    /// Waits, working if it may, until flushes and compactions have caught up; `Stalled` after `stall_max`.
+    /// Waits for flushes and compactions to catch up, running jobs if allowed; `Stalled` after
+    /// `stall_max`.
     fn admit_debt(inner: &Arc<Self>) -> Result<()> {
         let mut left = inner.options.stall_max;
         let mut stalled = false;
@@ -237,7 +243,7 @@ impl Inner {
             if let Some(job) = job {
                 match job.run() {
                     Ok(()) => continue,
-                    // It was undone and waits for room; so does this write, as long as it may.
+                    // The job was undone for lack of free space; keep waiting until the time limit.
                     Err(error) if error.is_disk_full() => {}
                     Err(error) => return Err(error),
                 }
@@ -252,7 +258,7 @@ impl Inner {
         }
     }
 
-    /// Refuses a write while the disk has less than the reserve; asks it once a MiB.
+    /// Refuses a write while free space is below the reserve. Checks the disk once per MiB written.
     fn admit_space(&self, bytes: u64) -> Result<()> {
         let mut check = self.space.lock();
         check.since += bytes;
@@ -269,8 +275,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Refuses a compaction whose output could use up the room that flushes, the log and votes
-    /// need: for a while, its inputs and its output are both there.
+    /// Refuses a compaction that could use up the free space that flushes, the log and votes need.
+    /// Its inputs and its output coexist for a while.
     pub(super) fn admit_compaction(&self, bytes: u64) -> Result<()> {
         let space = self.fs.space().map_err(|e| Error::io("ask for the disk's room", &e))?;
         let kept = disk_reserve(self.options.disk_reserve, space.total) / 4;

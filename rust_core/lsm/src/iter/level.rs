@@ -1,4 +1,4 @@
-//! Walks the tables of a level that do not overlap as if they were one.
+//! A cursor over the non-overlapping tables of one level, as if they were one table.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! Cursors over many sources as one: memtables, tables of level 0, and whole levels.
+//! A merging cursor over memtables, level 0 tables and whole levels.
 //!
-//! A merge goes in one direction, fixed when it is made. Its sources are kept in the order of their
-//! present entries; after a step only the one that moved finds its new place, which costs one
-//! comparison while the same source goes on giving.
+//! A merge has one direction, fixed when it is created. Its sources are sorted by their current
+//! entries. After a step only the source that moved is repositioned, which costs one comparison as
+//! long as that source stays first.
 
 #![expect(
     clippy::inline_always,
@@ -52,7 +52,8 @@ impl Source {
         Ok(())
     }
 
-    /// Goes to the first entry at or behind an internal key, or to the last before it.
+    /// Seeks forward to the first entry at or after an internal key, or backward to the last before
+    /// it.
     fn seek(&mut self, target: &[u8], tag: u64, direction: Direction) -> Result<()> {
         match (self, direction) {
             (Self::Mem(cursor), Direction::Forward) => cursor.seek(target, tag),
@@ -80,7 +81,7 @@ impl Source {
 
 pub(crate) struct Merge {
     sources: Vec<Source>,
-    /// Sources that stand on an entry, the one to give last: stepping it moves only the tail.
+    /// The sources that have a current entry, next one last, so that a step changes only the tail.
     order: Vec<usize>,
     direction: Direction,
 }
@@ -90,8 +91,8 @@ impl Merge {
         Self { order: Vec::with_capacity(sources.len()), sources, direction }
     }
 
-    /// Goes to the first entry at or behind an internal key, or to the last before it, as the
-    /// direction says; to the edge without a key.
+    /// Seeks forward to the first entry at or after an internal key, or backward to the last before
+    /// it. Without a key, seeks to the first entry in the merge's direction.
     pub fn seek(&mut self, target: Option<(&[u8], u64)>) -> Result<()> {
         self.order.clear();
         for i in 0..self.sources.len() {
@@ -105,7 +106,7 @@ impl Merge {
         Ok(())
     }
 
-    /// The present entry: key, tag, value.
+    /// The current entry: key, tag and value.
     #[inline(always)]
     pub fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
         self.sources[*self.order.last()?].entry()
@@ -115,7 +116,7 @@ impl Merge {
         let i = *self.order.last().expect("step is asked of a merge on an entry");
         self.sources[i].step(self.direction)?;
         let others = self.order.len() - 1;
-        // Mostly the same source goes on giving.
+        // Usually the same source stays first.
         if !self.comes_first(i, others) {
             self.order.truncate(others);
             self.place(i);
@@ -123,7 +124,7 @@ impl Merge {
         Ok(())
     }
 
-    /// Whether a source stands on an entry that comes before those of the first so many in the order.
+    /// Whether the entry of source `i` precedes those of the first `others` sources in `order`.
     fn comes_first(&self, i: usize, others: usize) -> bool {
         let Some((key, tag, _)) = self.sources[i].entry() else { return false };
         others.checked_sub(1).is_none_or(|last| self.comes_before((key, tag), self.order[last]))

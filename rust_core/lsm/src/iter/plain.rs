@@ -1,4 +1,4 @@
-//! A scan of a plain keyspace: of each key the newest write that the snapshot sees, deletes left out.
+//! Scans a plain keyspace: each key's newest write that the snapshot sees, skipping deletes.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ pub struct Iter {
     direction: Direction,
     start: Option<Vec<u8>>,
     end: Option<Vec<u8>>,
-    /// The key given last (forward) or being gathered (backward).
+    /// The key returned last (forward) or being resolved (backward).
     key: Vec<u8>,
     value: Vec<u8>,
-    /// Forward: the merge stands on an entry of `key` that was given or passed over.
+    /// Forward: whether `key` is set, so that its remaining entries must be skipped.
     inside: bool,
     _pin: Arc<View>,
 }
@@ -33,7 +33,7 @@ impl Iter {
             Direction::Forward => span.start,
             Direction::Backward => span.end,
         };
-        // The largest tag sorts first: at `start` with all its writes, before `end` with none.
+        // The largest tag sorts first, so this includes all writes of `start` and none of `end`.
         merge.seek(from.map(|key| (key, u64::MAX)))?;
         Ok(Self {
             merge,
@@ -79,7 +79,7 @@ impl Iter {
         }
     }
 
-    /// Older writes of a key come first here: the last one seen of a key counts.
+    /// Backward, a key's older writes come first, so the last visible one wins.
     fn backward(&mut self) -> Result<Option<(&[u8], &[u8])>> {
         loop {
             let Some((key, _, _)) = self.merge.entry() else { return Ok(None) };

@@ -1,7 +1,7 @@
-//! A scan of a versioned keyspace: of each logical key the newest version that a read sees.
+//! Scans a versioned keyspace: each logical key's newest visible version.
 //!
-//! Logical keys are prefix-free (mvcc makes them so), hence whole keys sort as logical keys do, and
-//! the versions of one stand together, newest first.
+//! Logical keys are prefix-free (mvcc ensures this). So full keys sort in the order of their
+//! logical keys, and the versions of one key are adjacent, newest first.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::Merge;
 use crate::version::View;
 use crate::{Direction, Result, Sight, Span, key};
 
-/// Versions of one key that are passed one by one before the scan seeks behind the rest.
+/// How many old versions of a key the scan steps over before it seeks past the rest.
 const STEPS_BEFORE_SEEK: u32 = 8;
 
 /// One version of a key.
@@ -17,13 +17,13 @@ const STEPS_BEFORE_SEEK: u32 = 8;
 pub struct Version<'a> {
     /// The key without its timestamp.
     pub key: &'a [u8],
-    /// When it was written.
+    /// The version's timestamp.
     pub timestamp: u64,
     /// Its value; `None` is a tombstone (only shown by scans with `since`).
     pub value: Option<&'a [u8]>,
 }
 
-/// A scan of a versioned keyspace: one version a key.
+/// A scan of a versioned keyspace that returns one version per key.
 pub struct VersionIter {
     merge: Merge,
     seq: u64,
@@ -34,14 +34,14 @@ pub struct VersionIter {
     end: Option<Vec<u8>>,
     key: Vec<u8>,
     value: Vec<u8>,
-    /// Some version of `key` was given or passed over.
+    /// Whether a version of `key` has been returned or skipped.
     inside: bool,
-    /// Forward: the merge stands on the entry that was given last.
+    /// Forward: whether the merge is still on the entry that was returned last.
     is_given: bool,
     _pin: Arc<View>,
 }
 
-/// What is read: everything up to `seq`, in the newest version that is seen.
+/// The read point of a scan: a sequence number, the visible versions and an optional lower bound.
 pub(crate) struct At {
     pub seq: u64,
     pub sight: Sight,
@@ -77,7 +77,7 @@ impl VersionIter {
         })
     }
 
-    /// The next key in the newest version that is seen.
+    /// The next key, in its newest visible version.
     #[inline]
     #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
     pub fn next(&mut self) -> Result<Option<Version<'_>>> {
@@ -115,7 +115,7 @@ impl VersionIter {
                 self.merge.step()?;
                 continue;
             }
-            // What comes is behind it too.
+            // All later keys are past `start` too.
             self.start = None;
             if !self.sight.sees(timestamp) || key::seq_of(tag) > self.seq {
                 self.merge.step()?;
@@ -135,7 +135,7 @@ impl VersionIter {
         }
     }
 
-    /// Older versions of a key come first here: the last one seen that is not too new counts.
+    /// Backward, a key's older versions come first, so the last visible one wins.
     fn backward(&mut self) -> Result<Option<Version<'_>>> {
         loop {
             let Some((whole, _, _)) = self.merge.entry() else { return Ok(None) };

@@ -1,4 +1,4 @@
-//! Edits: what changes in the set of tables, and the numbers that change with it, in one record.
+//! Manifest edits: one record of changes to the set of tables and to the engine's counters.
 //!
 //! ```text
 //! field   tag u8, then
@@ -16,7 +16,7 @@ use phantom_base::{Lsn, Map};
 
 use crate::{Keyspace, KeyspaceOptions, Source};
 
-/// A table's place in the tree.
+/// The keyspace, level and file number of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Placed {
     pub keyspace: u16,
@@ -24,7 +24,7 @@ pub(crate) struct Placed {
     pub file: u64,
 }
 
-/// A change of the state. Absent numbers stay as they are.
+/// A change to the manifest's state. Fields that are `None` stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Edit {
     pub next_file: Option<u64>,
@@ -43,7 +43,7 @@ pub(crate) struct State {
     pub last_seq: u64,
     pub flushed_lsn: Lsn,
     pub positions: Map<u64, u64>,
-    /// With their sizes.
+    /// The tables and their sizes in bytes.
     pub tables: Map<Placed, u64>,
     pub keyspaces: Map<u16, KeyspaceOptions>,
 }
@@ -119,7 +119,7 @@ impl Placed {
 }
 
 impl State {
-    /// Carries an edit out; `Err` if it removes what is not there.
+    /// Applies an edit; fails if it removes a missing table or adds a table twice.
     pub fn apply(&mut self, edit: &Edit) -> Result<(), &'static str> {
         self.next_file = edit.next_file.unwrap_or(self.next_file);
         self.last_seq = edit.last_seq.unwrap_or(self.last_seq);
@@ -142,7 +142,7 @@ impl State {
         Ok(())
     }
 
-    /// The edit that makes this state of an empty one.
+    /// The edit that builds this state from an empty one.
     pub fn snapshot(&self) -> Edit {
         Edit {
             next_file: Some(self.next_file),

@@ -1,18 +1,18 @@
-//! The manifest: which tables there are, and how far the log is in them.
+//! The manifest: the durable list of tables, and how much of the log they cover.
 //!
 //! ```text
 //! manifest-N   file header 64 B (magic PHANTMAN), then edits in the log's frames (kinds below)
 //! CURRENT      file header 64 B (magic PHANTCUR) whose file number is N
 //! ```
 //!
-//! - An edit is synced before what it replaces is removed (D4), and files and names are synced before
-//!   an edit names them (D3).
-//! - Behind each synced edit stands a mark, a frame that knows the edit durable: rot in the last edit
-//!   cannot pass for a torn one.
-//! - Every open, and every 4 MiB, begins a new manifest with a snapshot of the state; CURRENT goes
-//!   over by temp file, sync, rename and a sync of the directory.
-//! - The first failed write or sync ends all edits: which of the two states a restart will find is
-//!   unknown.
+//! - Files and their names are synced before an edit refers to them, and an edit is synced before
+//!   the files that it replaces are removed.
+//! - Each synced edit is followed by a mark, a frame that proves the edit durable. So corruption in
+//!   the last edit cannot be mistaken for a torn write.
+//! - Every open, and every 4 MiB, starts a new manifest with a snapshot of the state. CURRENT is
+//!   switched by writing a temporary file, syncing it, renaming it and syncing the directory.
+//! - After a failed write or sync no more edits are accepted, because it is unknown which of the
+//!   two states a restart will find.
 
 mod edit;
 
@@ -42,7 +42,7 @@ pub(crate) struct Manifest {
     file: File,
     framing: Framing,
     at: u64,
-    /// Behind the last synced edit: before its mark, which only the next sync covers.
+    /// The end of the last synced edit. Its mark follows, and is covered only by the next sync.
     durable: Lsn,
     snapshot_bytes: u64,
 }
@@ -67,7 +67,7 @@ fn read_all(fs: &dyn Vfs, path: &Path, class: FileClass) -> Result<Option<Vec<u8
     Ok(Some(bytes))
 }
 
-/// The database's name and the state that its manifest holds; `None` if there is no database yet.
+/// Loads the manifest's number, the database id and the state; `None` if there is no database yet.
 pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], State)>> {
     let current = dir.join("CURRENT");
     let Some(bytes) = read_all(fs, &current, FileClass::Current)? else { return Ok(None) };
@@ -120,7 +120,7 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
 }
 
 impl Manifest {
-    /// Writes a new manifest that holds `state`, and turns CURRENT over to it.
+    /// Writes a new manifest that holds `state`, and points CURRENT to it.
     pub fn begin(
         fs: &dyn Vfs,
         dir: &Path,
@@ -169,7 +169,7 @@ impl Manifest {
         fs.sync_dir(&self.dir)
     }
 
-    /// Makes an edit durable.
+    /// Appends an edit and syncs it.
     pub fn append(&mut self, edit: &Edit) -> io::Result<()> {
         let mut bytes = Vec::new();
         self.framing.encode(&mut bytes, self.at, self.durable, EDIT, &edit.encode());
@@ -184,7 +184,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// Makes the mark behind the last edit durable too.
+    /// Makes the mark after the last edit durable too.
     pub fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
     }

@@ -1,7 +1,7 @@
-//! Memory that is handed out in pieces and freed as a whole.
+//! An arena allocator: memory is allocated in pieces and freed all at once.
 //!
-//! Pieces never move, so pointers to them stay good for as long as the arena lives. Chunks double
-//! from 16 KiB to 1 MiB; what is larger than a quarter of one gets a chunk of its own.
+//! Pieces never move, so pointers stay valid for as long as the arena lives. Chunks double from
+//! 16 KiB to 1 MiB. A piece above 256 KiB that does not fit gets a chunk of its own.
 #![allow(unsafe_code, reason = "hands out raw memory; see the SAFETY comments")]
 
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
@@ -14,7 +14,7 @@ const CHUNK_MAX: usize = 1 << 20;
 #[derive(Default)]
 pub(super) struct Arena {
     chunks: Vec<(NonNull<u8>, Layout)>,
-    /// The free rest of the last shared chunk.
+    /// The start of the unused part of the last shared chunk.
     next: Option<NonNull<u8>>,
     rest: usize,
     chunk_bytes: usize,

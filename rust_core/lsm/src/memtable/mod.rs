@@ -1,8 +1,8 @@
 //! The memtable: the newest writes of all keyspaces, one skiplist each, frozen and flushed together.
 //!
-//! Beside the writes it keeps what its flush has to know: where the log's batches in it end, up to
-//! where the log must be durable before a table may say so (D5), and the positions that its entries
-//! were applied at.
+//! A memtable also keeps the metadata for its flush: where its batches end in the log, the
+//! positions at which its entries were applied, and how far the log must be durable before the
+//! flush edit is written. Tables must never be ahead of the durable log.
 
 mod arena;
 mod skiplist;
@@ -15,17 +15,17 @@ use phantom_base::{Lsn, Map};
 pub(crate) use skiplist::{Entry, Position, SkipList};
 
 pub(crate) struct Memtable {
-    /// By the keyspace's place in the options.
+    /// One list per keyspace, in the order of the options.
     pub lists: Vec<SkipList>,
     pub saved: Mutex<Saved>,
 }
 
-/// What the flush edit says.
+/// The metadata for a memtable's flush and its manifest edit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Saved {
     /// The end of the log when the memtable was begun.
     pub log_start: Lsn,
-    /// The address behind its last batch; 0 without one.
+    /// The end address of its last batch; 0 if it has none.
     pub batches_end: Lsn,
     /// The log must be durable to here before the flush edit is written.
     pub needs: Lsn,
@@ -45,7 +45,7 @@ impl Memtable {
         self.lists.iter().map(SkipList::bytes).sum()
     }
 
-    /// Whether a flush of it would say nothing.
+    /// Whether there is nothing to flush: no writes, positions or batches.
     pub fn is_empty(&self) -> bool {
         self.lists.iter().all(SkipList::is_empty) && {
             let saved = self.saved.lock();
@@ -54,7 +54,7 @@ impl Memtable {
     }
 }
 
-/// Walks one list of a memtable, which it keeps alive.
+/// A cursor over one list of a memtable; keeps the memtable alive.
 pub(crate) struct MemCursor {
     memtable: Arc<Memtable>,
     keyspace: usize,

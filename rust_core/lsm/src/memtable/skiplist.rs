@@ -1,10 +1,10 @@
-//! An insert-only skiplist (Pugh, "Skip Lists", 1990) over an arena: one writer at a time, readers
-//! beside it without a lock.
+//! An insert-only skiplist (Pugh, "Skip Lists", 1990) in an arena, with one writer at a time and
+//! concurrent lock-free readers.
 //!
-//! - A node is written whole before a pointer to it is published with `Release`; readers follow
-//!   pointers with `Acquire`. Nodes never move, change or go before the list does.
-//! - Writers take the list's lock, uncontended under the engine's commit lock. A writer remembers
-//!   where it inserted last, so that keys in order cost a few comparisons each.
+//! - A node is fully written before a pointer to it is published with `Release`; readers follow
+//!   pointers with `Acquire`. Nodes never move or change, and are freed only with the list.
+//! - Writers take the list's lock, which is uncontended under the engine's commit lock. The last
+//!   insert position is remembered, so keys inserted in order cost a few comparisons each.
 //!
 //! ```text
 //! node   tag u64 | key_len u16 | height u8 | 0 u8 | value_len u32 | next [ptr; height] | key | value
@@ -58,7 +58,7 @@ struct Writer {
 // SAFETY: the pointers are into the list's own arena, used under the writer's lock alone.
 unsafe impl Send for Writer {}
 
-/// A node of a list that is alive, or none.
+/// A pointer to a node of a live list, or null.
 #[derive(Clone, Copy)]
 pub(crate) struct Position(*mut Node);
 
@@ -94,7 +94,7 @@ impl SkipList {
         }
     }
 
-    /// Bytes of nodes.
+    /// The total size of the nodes in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
@@ -140,7 +140,7 @@ impl SkipList {
         }
     }
 
-    /// Whether the key belongs right behind the last one inserted, on all levels.
+    /// Whether the key belongs directly after the last one inserted, on all levels.
     fn follows_last(&self, writer: &Writer, key: &[u8], tag: u64, height: usize) -> bool {
         writer.last.iter().enumerate().take(height).all(|(level, before)| {
             let next = self.link(*before, level).load(Ordering::Relaxed);
@@ -225,11 +225,11 @@ impl SkipList {
         key::compare((entry.key, entry.tag), (key, tag)) == Order::Less
     }
 
-    /// The last node before a key on every level (null is the head); returns the first node at or
-    /// behind the key, null at the end.
+    /// Finds the last node before a key on every level (null is the head); returns the first node
+    /// at or after the key, or null at the end.
     ///
-    /// That is the node which was compared: the link read once more may show one inserted since,
-    /// and that one may be before the key.
+    /// It returns the node that it compared. Reloading the link could yield a node inserted since,
+    /// which may be before the key.
     fn find_before(&self, key: &[u8], tag: u64, before: &mut [*mut Node; HEIGHT_MAX]) -> *mut Node {
         let (mut node, mut stop) = (null_mut(), null_mut());
         for level in (0..self.height.load(Ordering::Acquire)).rev() {
@@ -250,7 +250,7 @@ impl SkipList {
         stop
     }
 
-    /// The first entry at or behind an internal key.
+    /// The first entry at or after an internal key.
     pub fn seek(&self, key: &[u8], tag: u64) -> Position {
         Position(self.find_before(key, tag, &mut [null_mut(); HEIGHT_MAX]))
     }
@@ -262,14 +262,16 @@ impl SkipList {
         Position(before[0])
     }
 
-    /// About how many bytes the entries take from one key to before another.
+    /// Estimates the size in bytes of the entries in `start..end`.
     pub fn bytes_between(&self, start: &[u8], end: &[u8]) -> u64 {
         self.marks_between(start, end).map(|(_, bytes)| bytes).sum()
     }
 
-    /// Internal keys that lie about evenly from one key to before another, in order, each with about how many
-    /// bytes it stands for. Few are all there are; of many, those that stand high stand for four times as many a
-    /// level.
+    /// Samples evenly spaced keys in `start..end`, in order, each with the bytes that it
+    /// represents.
+    ///
+    /// A small range yields all its keys. A large one yields the keys of a higher level, weighted
+    /// four times more for each level.
     pub fn marks_between(&self, start: &[u8], end: &[u8]) -> impl Iterator<Item = (&[u8], u64)> {
         const ENOUGH: usize = 64;
         let mut before = [null_mut(); HEIGHT_MAX];
@@ -312,7 +314,7 @@ impl SkipList {
         Position(self.link(at.0, 0).load(Ordering::Acquire))
     }
 
-    /// What stands at a position of this list.
+    /// The entry at a position of this list.
     pub fn entry(&self, at: Position) -> Option<Entry<'_>> {
         (!at.is_none()).then(|| self.read(at.0))
     }

@@ -1,4 +1,4 @@
-//! Blocks of sorted entries: prefix compression with restarts, and their form on disk.
+//! Blocks of sorted entries: prefix compression with restart points, and the on-disk format.
 //!
 //! ```text
 //! entry    varint shared | varint unshared | varint value_len | varint tag | key[shared..] | value
@@ -14,12 +14,12 @@ use std::ops::Range;
 
 use crate::key;
 
-/// Going back begins at the restart before: with eight a backward scan is as fast as a forward one,
-/// with sixteen it took twice as long.
+/// The restart interval. A backward step rescans from the previous restart: with eight, a backward
+/// scan is as fast as a forward one; with sixteen it takes twice as long.
 const RESTART_EVERY: u32 = 8;
 const RAW: u8 = 0;
 const LZ4: u8 = 1;
-/// No block of ours is larger raw: a value of 16 MiB with its key, and room.
+/// The limit on an uncompressed block: a value of 16 MiB with its key, plus a margin.
 const RAW_BYTES_MAX: usize = 64 << 20;
 
 /// Collects entries into a block.
@@ -60,7 +60,7 @@ impl BlockBuilder {
         self.since_restart += 1;
     }
 
-    /// Appends the block to `out` in its form on disk and begins the next one.
+    /// Appends the block to `out` in its on-disk format and starts the next one.
     pub fn finish(&mut self, out: &mut Vec<u8>, file: u64, offset: u64) {
         for restart in &self.restarts {
             self.bytes.extend_from_slice(&restart.to_le_bytes());
@@ -86,7 +86,7 @@ pub(crate) fn encode(raw: &[u8], out: &mut Vec<u8>, file: u64, offset: u64) {
     out.extend_from_slice(&crc.to_le_bytes());
 }
 
-/// Verifies and unpacks what `encode` made; the error says which check failed.
+/// Verifies and decompresses the output of `encode`; the error names the check that failed.
 pub(crate) fn decode(mut stored: Vec<u8>, file: u64, offset: u64) -> Result<Vec<u8>, &'static str> {
     let Some((covered, crc)) = stored.split_last_chunk::<4>() else {
         return Err("a block without a trailer");
@@ -154,7 +154,7 @@ pub(crate) struct Block {
     restarts: usize,
 }
 
-/// An entry's place in a block.
+/// The location of an entry's parts within a block.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub shared: usize,
@@ -163,15 +163,14 @@ pub(crate) struct Entry {
     pub value: Range<usize>,
 }
 
-/// The entry that a search ended at, and how it lies to the target: its key is
-/// `target[..entry.shared] | suffix`.
+/// The entry that a search found. Its key is `target[..entry.shared] | suffix`.
 #[derive(Debug)]
 pub(crate) struct Hit {
     pub entry: Entry,
 }
 
 impl Block {
-    /// Takes an unpacked block; `None` if its restarts cannot be.
+    /// Wraps a decompressed block; `None` if its restart count is invalid.
     pub fn new(bytes: Vec<u8>) -> Option<Self> {
         let (_, count) = bytes.split_last_chunk::<4>()?;
         let restarts = u32::from_le_bytes(*count) as usize;
@@ -188,12 +187,12 @@ impl Block {
         self.bytes.get(range).unwrap_or_default()
     }
 
-    /// The offset behind the last entry.
+    /// The end offset of the last entry.
     pub fn end(&self) -> usize {
         self.restarts_at
     }
 
-    /// The entry at an offset; `None` if the bytes are none.
+    /// The entry at an offset; `None` if the bytes are malformed.
     #[inline]
     pub fn entry(&self, mut at: usize) -> Option<Entry> {
         let bytes = self.bytes.get(..self.restarts_at)?;
@@ -228,7 +227,7 @@ impl Block {
         self.restart(low)
     }
 
-    /// The last restart before an offset; the first has none before it.
+    /// The last restart before an offset; `None` for the first entry.
     pub fn restart_before_offset(&self, at: usize) -> Option<usize> {
         let (mut low, mut high) = (0, self.restarts);
         while low < high {
@@ -242,12 +241,11 @@ impl Block {
         self.restart(low.checked_sub(1)?)
     }
 
-    /// The first entry at or behind an internal key, without building a key. `Ok(None)`: all are
-    /// before it; `Err`: the block's structure is wrong.
+    /// Finds the first entry at or after an internal key, without rebuilding keys. Returns
+    /// `Ok(None)` if all entries are before it, and `Err` if the block is malformed.
     ///
-    /// While entries are before the target, only the length of the prefix that the last one has in
-    /// common with it counts: an entry that shares more than that with its predecessor is before the
-    /// target too.
+    /// The search tracks only how long a prefix the previous entry has in common with the target.
+    /// An entry that shares more than that with its predecessor is also before the target.
     pub fn search(&self, key: &[u8], tag: u64) -> Result<Option<Hit>, &'static str> {
         const WRONG: &str = "a block's entry";
         let mut at = self.restart_before(key, tag).ok_or(WRONG)?;

@@ -1,8 +1,8 @@
 //! A blocked Bloom filter (Putze, Sanders, Singler, "Cache-, Hash- and Space-Efficient Bloom
-//! Filters", 2007): all bits of a key lie in one cache line of 64 bytes, so a look costs one miss.
+//! Filters", 2007). All bits of a key are in one 64-byte cache line, so a look-up costs one miss.
 //!
-//! Ten bits and six probes a key: about 1 % false. On disk: the lines, one after the other. The high
-//! half of the hash chooses the line, the low half the bits.
+//! Ten bits and six probes per key give about 1 % false positives. On disk the lines are stored
+//! consecutively. The high half of the hash chooses the line, the low half the bits.
 
 const LINE: usize = 64;
 const BITS_PER_KEY: usize = 10;

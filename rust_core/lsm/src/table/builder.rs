@@ -1,11 +1,11 @@
-//! Writes a table: entries in order go in, a durable file comes out.
+//! Writes sorted entries to a table file.
 //!
 //! ```text
 //! data blocks | filter | index | properties | footer 64 B
 //! ```
 //!
-//! The file is synced by `finish`; its name is the caller's to sync. The caller decides where tables
-//! are cut.
+//! `finish` syncs the file; the caller syncs the directory. The caller also decides where one table
+//! ends and the next begins.
 
 use std::io;
 use std::path::Path;
@@ -29,7 +29,7 @@ pub(crate) struct TableBuilder {
     index: Vec<u8>,
     hashes: Vec<u64>,
     pending: Vec<u8>,
-    /// Bytes written; `pending` lies behind them.
+    /// The bytes written to the file; `pending` follows them.
     written: u64,
     properties: Properties,
     last: (Vec<u8>, u64),
@@ -66,12 +66,12 @@ impl TableBuilder {
         })
     }
 
-    /// Bytes of the file so far, about.
+    /// The approximate size of the file so far, in bytes.
     pub fn size(&self) -> u64 {
         self.written + (self.pending.len() + self.block.len()) as u64
     }
 
-    /// Adds the next entry; internal keys must rise.
+    /// Adds the next entry; internal keys must be strictly increasing.
     pub fn add(&mut self, key: &[u8], tag: u64, value: &[u8]) -> io::Result<()> {
         let first = self.properties.entries == 0;
         assert!(
@@ -127,7 +127,7 @@ impl TableBuilder {
         Ok(())
     }
 
-    /// Appends a part behind the data; returns where it lies.
+    /// Appends a metadata block after the data; returns its offset and length.
     fn part(&mut self, raw: &[u8]) -> (u64, u32) {
         let offset = self.written + self.pending.len() as u64;
         let before = self.pending.len();

@@ -1,7 +1,7 @@
-//! Walks one table, in both directions.
+//! A bidirectional cursor over one table.
 //!
-//! The cursor stands on an entry or nowhere. Going back inside a block starts again at the restart
-//! before; at its edges the neighbouring block is loaded.
+//! The cursor is either on an entry or invalid. A backward step within a block rescans from the
+//! previous restart point. At a block's edge the neighbouring block is loaded.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) struct TableCursor {
 /// An entry of a block.
 #[derive(Default)]
 struct Place {
-    /// Its offset in the block, and the offset behind it.
+    /// The entry's start and end offsets in the block.
     at: usize,
     end: usize,
     key: Vec<u8>,
@@ -32,7 +32,8 @@ struct Place {
 }
 
 impl Place {
-    /// Goes to the entry at an offset; the key before it must stand here. `None` if there is none.
+    /// Moves to the entry at an offset; `key` must hold the previous key. `None` if it is
+    /// malformed.
     #[inline]
     fn go(&mut self, block: &Block, at: usize) -> Option<()> {
         let entry = block.entry(at)?;
@@ -53,7 +54,7 @@ impl TableCursor {
         Self { table, cache, access, block: None, place: Place::default(), valid: false }
     }
 
-    /// The present entry: key, tag, value.
+    /// The current entry: key, tag and value.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "called, it finds the value for who wants the key")]
     pub fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
@@ -61,7 +62,7 @@ impl TableCursor {
         Some((&self.place.key, self.place.tag, block.bytes(self.place.value.clone())))
     }
 
-    /// Where the present entry's value lies.
+    /// The block and byte range of the current entry's value.
     pub fn pin(&self) -> Option<(Arc<Block>, std::ops::Range<usize>)> {
         let (_, block) = self.block.as_ref().filter(|_| self.valid)?;
         Some((block.clone(), self.place.value.clone()))
@@ -85,7 +86,7 @@ impl TableCursor {
         self.table.corrupt(at, "a block's entry")
     }
 
-    /// Reads the entry at an offset; the key before it must stand in `self.place`.
+    /// Reads the entry at an offset; `self.place` must hold the previous key.
     fn read(&mut self, block: &Block, at: usize) -> Result<()> {
         self.place.go(block, at).ok_or_else(|| self.corrupt())?;
         self.valid = true;
@@ -130,7 +131,7 @@ impl TableCursor {
         self.enter_last(self.table.index.len().checked_sub(1))
     }
 
-    /// Goes to the first entry at or behind an internal key.
+    /// Seeks to the first entry at or after an internal key.
     pub fn seek(&mut self, target: &[u8], tag: u64) -> Result<()> {
         let i = self.table.index.seek(target, tag);
         self.valid = false;
@@ -150,7 +151,7 @@ impl TableCursor {
         Ok(())
     }
 
-    /// Goes to the last entry before an internal key.
+    /// Seeks to the last entry before an internal key.
     pub fn seek_before(&mut self, target: &[u8], tag: u64) -> Result<()> {
         self.seek(target, tag)?;
         if self.valid { self.prev() } else { self.seek_last() }

@@ -8,19 +8,19 @@
 //!               smallest (len u32, bytes) | largest (len u32, bytes)
 //! ```
 //!
-//! Little endian. Lengths are those on disk, trailers included. `newest` is the newest timestamp of a
-//! versioned table; `superseded` counts versions that have a newer one beside them, and
-//! `superseded_by` is the newest timestamp among those newer ones: once garbage is collected below
-//! it, that many entries can go.
+//! Little endian. Lengths are on-disk lengths, trailers included. `newest` is the newest timestamp
+//! of a versioned table. `superseded` counts the versions that have a newer one in the same table,
+//! and `superseded_by` is the newest timestamp among those newer ones. Once garbage collection
+//! reaches that timestamp, all `superseded` entries can be dropped.
 
 use phantom_base::bytes::{Reader, Truncated};
 
-/// Bytes of a footer.
+/// The size of a footer in bytes.
 pub(crate) const FOOTER_BYTES: usize = 64;
 const MAGIC: [u8; 8] = *b"PHANTTBL";
 const FORMAT: u16 = 1;
 
-/// Where the parts of a table lie: offset and length on disk.
+/// The on-disk offset and length of each of a table's metadata blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Footer {
     pub file: u64,
@@ -29,7 +29,7 @@ pub(crate) struct Footer {
     pub properties: (u64, u32),
 }
 
-/// What is known of a table as a whole.
+/// The summary statistics and key range of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Properties {
     pub keyspace: u16,

@@ -1,15 +1,16 @@
-//! The index of a table: of each data block its last internal key, offset and length.
+//! The index of a table: each data block's last internal key, offset and length.
 //!
-//! On disk: `[key_len u32 | key | tag u64 | offset u64 | len u32] *`, in the form of a block. In
-//! memory: one run of key bytes, and beside it the eight bytes that follow the prefix which all keys
-//! have in common, so that a search compares integers and touches a key or two.
+//! On disk it is `[key_len u32 | key | tag u64 | offset u64 | len u32] *`, stored like a block. In
+//! memory the keys are concatenated. For each key, the eight bytes after the prefix common to all
+//! keys are also kept as an integer, so that a search compares integers and touches only a key or
+//! two.
 
 use phantom_base::bytes::{Reader, Truncated};
 use std::cmp::Ordering;
 
 use crate::key;
 
-/// A data block's place.
+/// The offset and length of a data block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BlockAt {
     pub offset: u64,
@@ -78,8 +79,8 @@ impl Index {
         self.keys.get(start..end).unwrap_or_default()
     }
 
-    /// The first block whose last entry is at or behind an internal key: what is looked for is there
-    /// or nowhere. The number of blocks if there is none.
+    /// The only block that can contain an internal key: the first whose last entry is at or after
+    /// it. Returns the number of blocks if there is none.
     pub fn seek(&self, key: &[u8], tag: u64) -> usize {
         let (mut low, mut high) = (0, self.blocks.len());
         if let (Some(shared), Some(mine)) = (self.key(0).get(..self.common), key.get(..self.common))
@@ -102,7 +103,7 @@ impl Index {
     }
 }
 
-/// Eight bytes behind the common prefix, padded with zeros: ordered as the keys, or equal.
+/// The eight bytes after the common prefix, zero-padded. They sort like the keys, but may tie.
 fn prefix(key: &[u8], common: usize) -> u64 {
     let mut bytes = [0; 8];
     for (to, from) in bytes.iter_mut().zip(key.get(common..).unwrap_or_default()) {

@@ -1,7 +1,8 @@
-//! Tables: immutable sorted files (`builder.rs` draws them), their filter and index pinned in memory.
+//! Tables: immutable sorted files whose filter and index are pinned in memory. `builder.rs` shows
+//! the layout.
 //!
-//! No byte reaches a reader that did not verify (D8): parts are checked at open, blocks when they are
-//! read. A wrong one is `Corruption` with file and offset.
+//! Every byte is verified before a reader sees it: metadata at open, and data blocks when they are
+//! read. A failed check is `Corruption`, with file and offset.
 
 mod block;
 mod bloom;
@@ -26,30 +27,30 @@ use crate::{Error, Result, key};
 use footer::{FOOTER_BYTES, Footer};
 use index::{BlockAt, Index};
 
-/// How a read treats the disk.
+/// How a read uses the disk and the block cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// Reads it and keeps the block.
+    /// Reads from the disk on a miss, and caches the block.
     Fill,
-    /// Reads it and keeps nothing: compactions.
+    /// Bypasses the cache; for compactions.
     Pass,
-    /// Does not read it.
+    /// Uses only the cache, never the disk.
     CachedOnly,
 }
 
-/// What a look-up of one table came to.
+/// The result of a look-up in one table.
 pub(crate) enum Found {
-    /// The first entry at or behind the target, if it is of the same logical key.
+    /// The first entry at or after the target, if it has the same logical key.
     Entry(Version),
     Absent,
-    /// `CachedOnly`, and the block is not there.
+    /// The access was `CachedOnly`, and the block is not cached.
     Miss,
 }
 
 /// An entry found by a look-up: its value is pinned in its block.
 pub(crate) struct Version {
     pub tag: u64,
-    /// Of a versioned key.
+    /// The timestamp, if the key is versioned.
     pub ts: u64,
     pub block: Arc<Block>,
     pub value: Range<usize>,
@@ -68,7 +69,7 @@ pub(crate) struct Table {
     index: Index,
 }
 
-/// The file of a table.
+/// The path of a table's file.
 pub(crate) fn path_of(dir: &Path, file: u64) -> PathBuf {
     dir.join(format!("{file:010}.tbl"))
 }
@@ -125,8 +126,8 @@ impl Table {
         (key::logical(smallest, *versioned), key::logical(largest, *versioned))
     }
 
-    /// About how many bytes the entries take from one key to before another: that of whole blocks, and half of
-    /// one that others share.
+    /// Estimates the size in bytes of the entries in `start..end`: whole blocks, plus half of the
+    /// block in which the range ends.
     pub fn bytes_between(&self, start: &[u8], end: &[u8]) -> u64 {
         if !self.overlaps(start, end) {
             return 0;
@@ -140,8 +141,8 @@ impl Table {
         end.saturating_sub(start) + shared / 2
     }
 
-    /// Logical keys that lie about evenly from one key to before another, in order, at most so many, each with how
-    /// many bytes there are from the one before it.
+    /// Samples up to `most` evenly spaced logical keys in `start..end`, in order, each with the
+    /// number of bytes since the previous one.
     pub fn marks_between(&self, start: &[u8], end: &[u8], most: usize) -> Vec<(&[u8], u64)> {
         if !self.overlaps(start, end) {
             return Vec::new();
@@ -157,9 +158,9 @@ impl Table {
         (from..to).step_by(stride).filter_map(mark).collect()
     }
 
-    /// The bytes of the blocks that have nothing but keys from `start` to before `end`.
+    /// The size in bytes of the blocks that lie entirely within `start..end`.
     pub fn whole_blocks_between(&self, start: &[u8], end: &[u8]) -> u64 {
-        // The first block that ends there may begin before.
+        // The first block that ends in the range may begin before it.
         let is_first_whole = start <= self.logical_bounds().0;
         let from = self.index.seek(start, u64::MAX) + usize::from(!is_first_whole);
         let to = self.index.seek(end, u64::MAX);
@@ -202,14 +203,16 @@ impl Table {
         Ok(Some(block))
     }
 
-    /// Whether the filter lets a key pass.
+    /// Whether the Bloom filter admits a key with this hash.
     pub fn may_contain(&self, hash: u64) -> bool {
         bloom::may_contain(&self.filter, hash)
     }
 
-    /// The first entry at or behind `target`, if it has the same logical key: of a plain keyspace the
-    /// newest write up to the tag's seq, of a versioned one the newest version up to the target's
-    /// timestamp (its seq is the caller's to compare).
+    /// Finds the first entry at or after `target`, if it has the same logical key.
+    ///
+    /// In a plain keyspace this is the newest write up to the tag's sequence number. In a versioned
+    /// one it is the newest version up to the target's timestamp, and the caller must check its
+    /// sequence number.
     pub fn get(
         &self,
         cache: &BlockCache,
@@ -257,7 +260,7 @@ impl Table {
         Ok(Found::Entry(Version { tag: entry.tag, ts, value: entry.value, block }))
     }
 
-    /// Reads every block from the disk and checks that entries rise and are as many as written.
+    /// Reads every block from the disk, and checks the order and the number of entries.
     pub fn verify(self: &Arc<Self>, cache: &Arc<BlockCache>) -> Result<()> {
         let mut cursor = TableCursor::new(self.clone(), cache.clone(), Access::Pass);
         cursor.seek_first()?;

@@ -36,7 +36,7 @@ fn recover(fs: &SimFs) -> Result<(Engine, Oracle, u64), Error> {
     Ok((engine, seen, vote))
 }
 
-/// Asserts that what was recovered is a prefix of the writes that holds all acknowledged.
+/// Asserts that the recovered state is a prefix of the writes with all acknowledged ones.
 fn check(run: &Run, seen: &Oracle, vote: u64, context: &str) -> usize {
     let found = run.history.iter().enumerate().skip(run.acknowledged).find(|(_, oracle)| {
         (&oracle.plain, &oracle.versions, oracle.applied)
@@ -90,12 +90,12 @@ fn what_survives_any_crash_is_a_prefix_that_holds_all_acknowledged() {
             recover(&image).unwrap_or_else(|error| panic!("{context}: {error}"));
         let place = check(&run, &seen, found_vote, &context);
         let recovery_changes = image.changes();
-        // What an open has shown is as good as promised: it must not need the page cache.
+        // Data that recovery has exposed must be durable, not just in the page cache.
         let (_, shown, vote_shown) = recover(&image.crash(case, Crash::LoseAll)).unwrap();
         assert!(shown == seen && vote_shown == found_vote, "{context}: shown, then lost");
 
-        // D9: a crash during the recovery, then the same answer. What was written when a process was
-        // killed and shown by no open yet may go with the page cache.
+        // A crash during recovery must not change the recovered state. Unsynced writes of a killed
+        // process may be lost until an open has exposed them.
         copy.crash_at_change(1 + random.below(recovery_changes));
         let _ = recover(&copy);
         let third = copy.crash(case + 1, POLICIES[random.below(5) as usize]);
@@ -105,7 +105,7 @@ fn what_survives_any_crash_is_a_prefix_that_holds_all_acknowledged() {
         let same = again == seen && vote_again == found_vote;
         assert!(killed || same, "{context}: another answer");
 
-        // It goes on from there, and a plain restart finds everything.
+        // The recovered engine accepts writes, and a clean restart finds them all.
         let mut on = Run::from(run.history[place].clone(), found_vote);
         on.script(&engine, seed + 1, 30).unwrap_or_else(|error| panic!("{context}: {error}"));
         engine.sync().unwrap();

@@ -1,4 +1,5 @@
-//! The engine beside an oracle: under many options, crashes, faults and rot.
+//! Tests of the engine against an oracle, under many options, crashes,
+//! faults and bit rot.
 #![allow(clippy::unwrap_used, clippy::similar_names, clippy::needless_range_loop)]
 
 mod crash;

@@ -1,8 +1,8 @@
 //! An oracle of the engine, and a seeded script that drives both.
 //!
-//! Keyspace 1 is versioned, 2 plain, both fed by stream 1 as a replica does it: an entry is appended
-//! to the log, committed (here: at once, or later), applied with its index as position. Keyspaces 10
-//! (plain) and 11 (versioned) are fed by batches. What a state says is compared whole.
+//! Keyspaces 1 (versioned) and 2 (plain) are fed by stream 1, as on a replica: an entry is appended
+//! to the log, committed at once or later, and applied with its index as the position. Keyspaces 10
+//! (plain) and 11 (versioned) are fed by batches. States are compared in full.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -62,7 +62,7 @@ pub fn open(fs: &SimFs, options: EngineOptions) -> Result<Engine, Error> {
 type Rows = Map<Vec<u8>, Vec<u8>>;
 type Versions = Map<Vec<u8>, Map<u64, Option<Vec<u8>>>>;
 
-/// What the keyspaces hold: of versioned ones by key and timestamp, a tombstone without a value.
+/// The contents of the keyspaces. Versions are by key and timestamp; a tombstone has no value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Oracle {
     pub plain: [Rows; 2],
@@ -144,7 +144,7 @@ pub fn reapply(engine: &Engine) -> Result<(), Error> {
     Ok(())
 }
 
-/// Compares everything that the engine says at a snapshot with the oracle of that moment.
+/// Compares all reads at a snapshot with the oracle of that moment.
 pub fn compare(engine: &Engine, at: &Snapshot, oracle: &Oracle, random: &mut SeededRandom) {
     let direction = [Direction::Forward, Direction::Backward][random.below(2) as usize];
     for i in 0..2 {
@@ -176,7 +176,7 @@ pub fn compare(engine: &Engine, at: &Snapshot, oracle: &Oracle, random: &mut See
     }
 }
 
-/// Any versions up to a timestamp, often but for some, and with some others.
+/// A random visibility: a read timestamp, often with hidden and own timestamps.
 fn sight(oracle: &Oracle, random: &mut SeededRandom) -> Sight {
     let at = random.below(oracle.clock + 2);
     let mut some = || -> Arc<[u64]> {
@@ -301,7 +301,7 @@ impl Run {
             [Durability::Queued, Durability::Os, Durability::Disk][random.below(3) as usize];
         engine.write(batch.bytes(), durability)?;
         if durability == Durability::Disk {
-            // The log is one: what came before is durable with it.
+            // The log is shared, so all earlier writes are durable too.
             self.acknowledged = self.history.len() - 1;
             self.votes_acknowledged = self.votes.len() - 1;
         }

@@ -1,4 +1,4 @@
-//! Every byte of every file of a small database is flipped: damage is named, never read.
+//! Flips every byte of every file of a small database: damage is reported, never returned.
 
 use std::path::{Path, PathBuf};
 
@@ -39,7 +39,7 @@ fn a_flipped_bit_anywhere_is_named_or_harmless_but_never_read() {
     let (mut refused, mut harmless) = (0, 0);
     for file in files(&fs) {
         let content = fs.content(&file).unwrap();
-        // What the log has reserved and not written is none of its bytes.
+        // Skip the space that the log has reserved but not written.
         let used = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
         for offset in 0..used {
             let damaged = fs.crash(0, Crash::KeepAll);

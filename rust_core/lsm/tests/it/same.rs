@@ -125,7 +125,7 @@ fn collected_versions_are_gone_and_no_read_above_the_timestamp_sees_it() {
         let after = engine.stats().table_bytes;
         assert!(after < before * 3 / 4, "seed {seed}: {after} of {before} bytes stay");
         write(&engine, &mut oracle, &mut random);
-        // Nothing at or below the timestamp is read but the newest: forget it in the oracle too.
+        // Only the newest version at or below the timestamp is readable: prune the oracle too.
         for versions in oracle.versions[1].values_mut() {
             if let Some(newest) = versions.range(..=below).next_back().map(|(ts, _)| *ts) {
                 versions.retain(|ts, value| *ts > newest || (*ts == newest && value.is_some()));
@@ -167,7 +167,7 @@ fn of_what_nobody_wants_nothing_stays_and_all_else_does() {
         engine.run_jobs().unwrap();
         let after = engine.stats().table_bytes;
         assert!(after < before * 3 / 4, "seed {seed}: {after} of {before} bytes stay");
-        // What is written there from now on is somebody's.
+        // Later writes to the span must be kept.
         let again = keys[from].clone();
         let mut batch = Batch::new();
         batch.put_at(Keyspace(11), &again, below + 1, b"new");

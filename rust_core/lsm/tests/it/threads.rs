@@ -1,5 +1,5 @@
-//! Writers, readers and workers on threads: a batch is seen whole or not at all, and acknowledged
-//! writes are there. Nothing here depends on who runs first.
+//! Concurrent writers, readers and workers: batches are atomic, and acknowledged writes are
+//! visible. Nothing here depends on the scheduling order.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

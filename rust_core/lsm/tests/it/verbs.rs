@@ -1,4 +1,5 @@
-//! What the verbs promise, one claim each.
+//! The guarantees of the engine's public methods, one
+//! claim per test.
 
 use std::sync::Arc;
 use std::time::Duration;
