@@ -1,22 +1,24 @@
-//! Which versions reads see, and which they may still want: what is older may be collected.
+//! The garbage collection horizon: tracks running reads to decide which old versions can be
+//! removed.
 //!
-//! A node reads at stamps of its own clock alone, and that never goes back. So no later read is below a
-//! stamp of now, and what must stay is what running reads look at. The *horizon* is the timestamp up to
-//! which of each row only the newest version is kept. It rises, and passes no running read; one that
-//! comes too late for its stamp is refused, and has to take a new one.
+//! A node reads only at timestamps of its own clock, which never goes back. So no future read is
+//! below the current time, and only running reads need old versions. At or below the *horizon*,
+//! only the newest version of each row is kept. The horizon only advances, and never passes a
+//! running read. A read whose timestamp is already below it is refused and must take a new one.
 //!
-//! Each replica decides for itself: what it collects no read of it can tell.
+//! Each replica collects independently, because none of its reads can observe the difference.
 //!
-//! A replica whose leader is another node reads at the newest version that it has applied of the group: entries
-//! come in the order of their timestamps, so that nothing at or below it is still to come. That may be far below
-//! the horizon, where nothing was written for long; such reads hold back the collection of their group by
-//! themselves.
+//! A follower reads at the newest version that it has applied for the group. Entries arrive in
+//! timestamp order, so nothing at or below that version is still to come. In an idle group that
+//! version may be far below the horizon, so such reads hold back their group's collection
+//! separately.
 //!
-//! A part that is prepared for a commit across groups breaks that order: it commits later, at a timestamp at or
-//! above its vote. Collection stays below the votes, and such a replica is not read without its leader.
+//! A part that is prepared for a cross-group commit breaks that order: it commits later, at a
+//! timestamp at or above its vote. Collection stays below the votes, and such a replica is not read
+//! without its leader.
 //!
-//! What large transactions have written is known here too (`intents`): a read begins with the versions
-//! that it does not see, and the horizon leaves what lies below those.
+//! The status of large transactions' writes (`intents`) is tracked here too. A read starts with the
+//! list of intents that it must skip, and collection keeps the versions beneath those.
 
 use std::collections::VecDeque;
 
@@ -28,22 +30,22 @@ use crate::intents::{Fate, Records};
 
 #[derive(Debug, Default)]
 struct State {
-    /// At which timestamps is read, and by how many; in order. New ones come at the end as a rule, and
-    /// most go from there, so that a read by key takes no memory of its own.
+    /// The timestamps of running reads, sorted, with their counts. Most are added and removed at
+    /// the end, so a point read allocates nothing.
     running: VecDeque<(Timestamp, usize)>,
-    /// At which timestamps is read what a replica has applied, by group, and by how many.
+    /// The timestamps and counts of reads at a follower's applied version, by group.
     behind: Map<GroupId, Map<Timestamp, usize>>,
     horizon: Timestamp,
-    /// Of groups in which a transaction was too large for one entry.
+    /// The intent records of groups in which a transaction was too large for one entry.
     records: Map<GroupId, Records>,
-    /// The newest versions of groups that are in storage here.
+    /// The newest version of each group in local storage.
     applied: Map<GroupId, Timestamp>,
-    /// The votes of the prepared parts that are in storage here.
+    /// The vote timestamps of the prepared parts in local storage.
     prepared: Set<(GroupId, Timestamp)>,
 }
 
 impl State {
-    /// Where a timestamp stands, or would stand.
+    /// The position of a timestamp in `running`, or where it would be inserted.
     fn place(&self, at: Timestamp) -> Result<usize, usize> {
         match self.running.back() {
             Some((last, _)) if *last >= at => self.running.binary_search_by_key(&at, |(at, _)| *at),
@@ -51,7 +53,7 @@ impl State {
         }
     }
 
-    /// The oldest timestamp that a read of a group looks at, or may.
+    /// The oldest timestamp that a running or future read of a group can use.
     fn oldest(&self, group: GroupId) -> Timestamp {
         let behind = self.behind.get(&group).and_then(|reads| reads.keys().next());
         behind.map_or(self.horizon, |at| self.horizon.min(*at))
@@ -63,20 +65,20 @@ impl State {
         votes.next().map(|(_, vote)| *vote)
     }
 
-    /// What a read of a group sees whose transaction has written `own`, sorted.
+    /// The visibility of a read at `at` by a transaction with the sorted intents `own`.
     fn sight(&self, group: GroupId, at: Timestamp, own: &Arc<[u64]>) -> Sight {
         let hidden = self.records.get(&group).map(|records| records.hidden(at));
         Sight { at: at.0, hidden: hidden.unwrap_or_default(), own: Arc::clone(own) }
     }
 }
 
-/// The horizon of a node's versions, and the reads above it.
+/// A node's garbage collection horizon and its running reads.
 #[derive(Debug, Default)]
 pub struct Horizon(Mutex<State>);
 
 impl Horizon {
-    /// Begins a read in a group, for a transaction with these intents, sorted; `None` if versions that it
-    /// could want may be gone.
+    /// Registers a read at `at` by a transaction with the sorted intents `own`. Returns `None` if
+    /// `at` is below the horizon, where versions may have been collected.
     pub fn read(
         self: &Arc<Self>,
         group: GroupId,
@@ -95,8 +97,10 @@ impl Horizon {
         Some(Reading { horizon: Arc::clone(self), at, behind: None, sight })
     }
 
-    /// The same on a replica that has applied everything that a fence at `at` has waited for. Intents below `at`
-    /// may be in the engine before their record is known here, so it sees nothing above the newest applied version.
+    /// Like `read`, on a replica that has applied all entries that a fence at `at` waited for.
+    ///
+    /// Intents below `at` may reach the engine before their record is known here, so the read sees
+    /// nothing above the newest applied version.
     pub fn read_replica(
         self: &Arc<Self>,
         group: GroupId,
@@ -109,7 +113,7 @@ impl Horizon {
         Some(reading)
     }
 
-    /// Notes that a part with this vote is prepared, or is no longer.
+    /// Adds or removes a prepared part with this vote timestamp.
     pub fn set_prepared(&self, group: GroupId, vote: Timestamp, is_prepared: bool) {
         let prepared = &mut self.0.lock().prepared;
         if is_prepared {
@@ -124,8 +128,9 @@ impl Horizon {
         self.0.lock().oldest_vote(group).is_some()
     }
 
-    /// Begins a read of a group at the newest version that was applied of it a moment ago (`newest_applied`):
-    /// `at`, wherever the horizon is. Between the two the horizon does not move.
+    /// Registers a read at the group's newest applied version, even if that is below the horizon.
+    ///
+    /// `at` must come from `newest_applied`, and the horizon must not move between the two calls.
     pub fn read_applied(self: &Arc<Self>, group: GroupId, at: Timestamp) -> Reading {
         let mut state = self.0.lock();
         *state.behind.entry(group).or_default().entry(at).or_default() += 1;
@@ -133,30 +138,30 @@ impl Horizon {
         Reading { horizon: Arc::clone(self), at, behind: Some(group), sight }
     }
 
-    /// The newest version that was applied of a group; `None` if that is not known.
+    /// The newest applied version of a group; `None` if unknown.
     pub fn newest_applied(&self, group: GroupId) -> Option<Timestamp> {
         self.0.lock().applied.get(&group).copied()
     }
 
-    /// What is to be seen of the newest versions of a group, for a transaction with these intents; and
-    /// all intents whose fate is open at that moment, sorted.
+    /// The visibility for reading a group's newest versions as a transaction with the intents
+    /// `own`, and the sorted list of all intents that are pending at that moment.
     pub fn newest(&self, group: GroupId, own: &Arc<[u64]>) -> (Sight, Vec<Timestamp>) {
         let state = self.0.lock();
         let open = state.records.get(&group).map_or_else(Vec::new, Records::pending);
         (state.sight(group, Timestamp::MAX, own), open)
     }
 
-    /// Notes what has become of intents.
+    /// Records the status of the intents written at `at`.
     pub fn set_fate(&self, group: GroupId, at: Timestamp, fate: Fate) {
         self.0.lock().records.entry(group).or_default().set(at, fate);
     }
 
-    /// The intents of a group whose fate is open.
+    /// The pending intents of a group.
     pub fn pending(&self, group: GroupId) -> Vec<Timestamp> {
         self.0.lock().records.get(&group).map_or_else(Vec::new, Records::pending)
     }
 
-    /// The intents of a group that nobody will ever see, sorted.
+    /// The aborted intents of a group, sorted.
     pub fn aborted(&self, group: GroupId) -> Arc<[u64]> {
         self.0.lock().records.get(&group).map_or_else(Arc::default, Records::aborted)
     }
@@ -168,18 +173,21 @@ impl Horizon {
         }
     }
 
-    /// Committed intents of a group whose records may go, each told once.
+    /// Takes the committed intents of a group whose records can be deleted; each is returned once.
     pub fn take_settled(&self, group: GroupId) -> Vec<Timestamp> {
         self.0.lock().records.get_mut(&group).map_or_else(Vec::new, Records::take_settled)
     }
 
-    /// Notes the newest version of a group that is in storage; what has become of intents up to there is known.
+    /// Records the newest version of a group in storage. The status of all intents up to it must
+    /// have been recorded.
     pub fn applied(&self, group: GroupId, newest: Timestamp) {
         self.0.lock().applied.entry(group).and_modify(|it| *it = newest.max(*it)).or_insert(newest);
     }
 
-    /// How far up the versions of a group may be collected. What is yet to be applied has later timestamps,
-    /// and may be intents that are aborted: a replica that is behind its clock needs what they lie over.
+    /// The timestamp up to which a group's versions can be collected.
+    ///
+    /// It never exceeds the applied version: later entries may be intents that get aborted, and a
+    /// lagging replica then needs the versions beneath them.
     pub fn collectable(&self, group: GroupId) -> Timestamp {
         let state = self.0.lock();
         let below = state.applied.get(&group).copied().unwrap_or_default().min(state.oldest(group));
@@ -187,14 +195,14 @@ impl Horizon {
         state.records.get(&group).map_or(below, |records| records.collectable(below))
     }
 
-    /// What the oldest read that may begin sees of a group. Whoever looks by it is no running read: versions
-    /// must not be collected further up meanwhile.
+    /// The visibility of the oldest possible read of a group. No read is registered, so the caller
+    /// must keep collection from advancing while it uses the result.
     pub fn oldest(&self, group: GroupId) -> Sight {
         let state = self.0.lock();
         state.sight(group, state.oldest(group), &Arc::default())
     }
 
-    /// Moves the horizon to `wanted`, or as far as running reads let it; returns where it is.
+    /// Advances the horizon to `wanted`, or as far as running reads allow; returns the new horizon.
     pub fn advance(&self, wanted: Timestamp) -> Timestamp {
         let mut state = self.0.lock();
         let oldest = state.running.front().map_or(Timestamp::MAX, |(at, _)| *at);
@@ -211,23 +219,23 @@ impl Horizon {
     }
 }
 
-/// A read that runs; its versions stay until it is dropped.
+/// A guard for a running read. The versions that it sees are kept until it is dropped.
 #[derive(Debug)]
 pub struct Reading {
     horizon: Arc<Horizon>,
     at: Timestamp,
-    /// The group of which it reads what is applied.
+    /// The group, if this is a read at a follower's applied version.
     behind: Option<GroupId>,
     sight: Sight,
 }
 
 impl Reading {
-    /// What it reads at.
+    /// The read timestamp.
     pub fn at(&self) -> Timestamp {
         self.at
     }
 
-    /// Which versions it sees.
+    /// The versions that are visible to the read.
     pub fn sight(&self) -> &Sight {
         &self.sight
     }

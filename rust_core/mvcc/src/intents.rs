@@ -1,13 +1,13 @@
-//! What transactions have written that are too large for one entry: *intents*.
+//! *Intents*: the provisional writes of transactions that are too large for one log entry.
 //!
-//! Such a transaction writes its rows before it commits, as versions like all others, some at a time. The
-//! versions of one entry have one timestamp, the entry's, which nothing else in the group has. Until the
-//! transaction commits nobody else sees them; then all become visible at once, to reads at or above its
-//! commit timestamp. Nothing is written twice.
+//! Such a transaction writes its rows in batches before it commits, as ordinary versions. All
+//! versions of one entry have that entry's timestamp, which is unique in the group. They are
+//! invisible to other transactions until the commit. Then all become visible at once to reads at or
+//! above the commit timestamp, without being rewritten.
 //!
-//! What has become of each timestamp is its *record*, a row beside the versions. One that is not known
-//! committed long ago, or has no versions left: a committed record is forgotten once no read is older, and an
-//! aborted one once compactions have removed its versions.
+//! The status of each such timestamp is stored in a *record*, in a separate keyspace. A timestamp
+//! without a record either committed long ago or has no versions left: a committed record is
+//! deleted once no read is older, and an aborted one once compactions have removed its versions.
 //!
 //! ```text
 //! record   group u64 | timestamp u64      big endian
@@ -22,22 +22,22 @@ use phantom_lsm::{Batch, Keyspace, OpKind, Ops};
 
 use crate::key::DATA;
 
-/// The keyspace of records.
+/// The keyspace of intent records.
 pub const RECORDS: Keyspace = Keyspace::TRANSACTIONS;
 
-/// What has become of intents.
+/// The status of the intents written at one timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// Nothing yet: only their transaction sees them.
+    /// Undecided: only their own transaction sees them.
     Pending,
-    /// Nobody will ever see them.
+    /// Aborted: no read will ever see them.
     Aborted,
-    /// Reads at or above this see them.
+    /// Committed: reads at or above this timestamp see them.
     Committed(Timestamp),
 }
 
 impl Fate {
-    /// Writes the record of a group's intents.
+    /// Adds to `ops` a record with this status for the intents written at `at`.
     pub fn write(self, group: GroupId, at: Timestamp, ops: &mut Batch) {
         let (fate, commit) = match self {
             Self::Pending => (0, Timestamp::MIN),
@@ -50,7 +50,7 @@ impl Fate {
     }
 }
 
-/// Forgets a record.
+/// Adds to `ops` the deletion of an intent record.
 pub fn forget(group: GroupId, at: Timestamp, ops: &mut Batch) {
     ops.delete(RECORDS, &record_key(group, at));
 }
@@ -59,7 +59,7 @@ fn record_key(group: GroupId, at: Timestamp) -> Vec<u8> {
     [group.0.to_be_bytes(), at.0.to_be_bytes()].concat()
 }
 
-/// Reads a record; `None` for bytes that are none.
+/// Decodes an intent record; `None` if the bytes are malformed.
 pub fn read_record(key: &[u8], value: &[u8]) -> Option<(GroupId, Timestamp, Fate)> {
     let (group, at) = key.split_first_chunk::<8>()?;
     let at: &[u8; 8] = at.try_into().ok()?;
@@ -74,8 +74,10 @@ pub fn read_record(key: &[u8], value: &[u8]) -> Option<(GroupId, Timestamp, Fate
     Some((GroupId(u64::from_be_bytes(*group)), Timestamp(u64::from_be_bytes(*at)), fate))
 }
 
-/// From when on reads see what a batch writes; `None` if it writes nothing that they see. An entry has one such
-/// timestamp. A group's entries come in the order of theirs, except for commits across groups.
+/// The timestamp from which reads see a batch's writes; `None` if it writes nothing visible.
+///
+/// Each entry has one such timestamp. A group's entries are ordered by it, except for cross-group
+/// commits.
 pub fn seen_from(ops: &[u8]) -> Option<Timestamp> {
     let ops = Ops::new(ops).map(|op| op.expect("a batch was checked before"));
     ops.filter(|op| op.kind == OpKind::Put || op.keyspace == Keyspace(DATA)).find_map(|op| {
@@ -90,24 +92,24 @@ pub fn seen_from(ops: &[u8]) -> Option<Timestamp> {
     })
 }
 
-/// The records of one group. A load leaves thousands of committed ones, and each statement asks: none that
-/// looks at the present passes over those.
+/// The intent records of one group. A bulk load leaves thousands of committed records and every
+/// statement consults them, so a read at the current time must not scan those.
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     fates: Map<Timestamp, Fate>,
     pending: Set<Timestamp>,
     aborted: Set<Timestamp>,
-    /// Both, sorted: what no read sees but perhaps their transaction's. Made when it is asked for, since a
-    /// commit decides many at once.
+    /// The sorted union of `pending` and `aborted`. Computed lazily, because one commit decides
+    /// many records at once.
     unseen: OnceCell<Arc<[u64]>>,
-    /// The newest commit of those that are known.
+    /// The newest known commit timestamp.
     newest: Timestamp,
-    /// Committed ones that every read sees: their records may go.
+    /// Committed intents that every read sees, whose records can be deleted.
     settled: Vec<Timestamp>,
 }
 
 impl Records {
-    /// Notes a fate. The last word stands: what has committed or aborted is never anything else.
+    /// Records a status. Committed and aborted are final: a later `Pending` is ignored.
     pub fn set(&mut self, at: Timestamp, fate: Fate) {
         let before = self.fates.get(&at).copied();
         if before == Some(fate) || fate == Fate::Pending && before.is_some() {
@@ -124,7 +126,7 @@ impl Records {
         self.unseen.take();
     }
 
-    /// The timestamps that a read does not see.
+    /// The intent timestamps that are invisible to a read at `read`.
     pub fn hidden(&self, read: Timestamp) -> Arc<[u64]> {
         if self.newest <= read || mutant!("intents_seen_before_their_commit") {
             let unseen = || self.pending.union(&self.aborted).map(|at| at.0).collect();
@@ -137,25 +139,25 @@ impl Records {
         self.fates.iter().filter(|(_, fate)| is_hidden(fate)).map(|(at, _)| at.0).collect()
     }
 
-    /// Those whose fate is open.
+    /// The pending intents.
     pub fn pending(&self) -> Vec<Timestamp> {
         self.pending.iter().copied().collect()
     }
 
-    /// Those that nobody will ever see, sorted.
+    /// The aborted intents, sorted.
     pub fn aborted(&self) -> Arc<[u64]> {
         self.aborted.iter().map(|at| at.0).collect()
     }
 
-    /// How far up versions may be collected, `wanted` or less: of what some read does not see the
-    /// versions below must stay.
+    /// The timestamp up to which versions can be collected, at most `wanted`. The versions beneath
+    /// an intent must stay while any read cannot see that intent.
     pub fn collectable(&self, wanted: Timestamp) -> Timestamp {
         let mut below = wanted;
-        // From the newest to the oldest: what holds one back may hold back those before.
+        // Newest first: lowering the bound for one intent may hide the commits of older ones.
         for (at, fate) in self.fates.iter().rev() {
             let is_seen_by_all = match fate {
                 Fate::Pending => false,
-                // Its versions go by themselves, and hide nothing.
+                // Aborted versions are removed separately and shadow nothing.
                 Fate::Aborted => true,
                 Fate::Committed(commit) => *commit <= below,
             };
@@ -166,7 +168,7 @@ impl Records {
         below
     }
 
-    /// Forgets what every read from `horizon` on sees.
+    /// Moves the intents that committed at or below `horizon` to the settled list.
     pub fn settle(&mut self, horizon: Timestamp) {
         let is_settled = |fate: &Fate| match fate {
             Fate::Committed(at) => *at <= horizon || mutant!("record_forgotten_early"),
@@ -188,7 +190,7 @@ impl Records {
         }
     }
 
-    /// Committed intents whose records may go, each told once.
+    /// Takes the committed intents whose records can be deleted; each is returned once.
     pub fn take_settled(&mut self) -> Vec<Timestamp> {
         std::mem::take(&mut self.settled)
     }
@@ -234,7 +236,7 @@ mod tests {
         assert_eq!(one.collectable(at(25)), at(25));
         assert_eq!(one.collectable(at(20)), at(20));
         assert_eq!(one.collectable(at(19)), at(4));
-        // What holds one back is held back itself.
+        // The pending intent lowers the bound below the older intent's commit.
         let two = records(&[(5, Fate::Committed(at(20))), (10, Fate::Pending)]);
         assert_eq!(two.collectable(at(25)), at(4));
     }

@@ -5,9 +5,9 @@
 //! value  flags u8 (0) | row
 //! ```
 //!
-//! The LSM adds the commit timestamp to the key. Key columns are prefix-free (`phantom_types`), so
-//! no key of a relation begins another. A key names its colocation set: spans of groups are
-//! disjoint by construction, and a split moves no byte.
+//! The LSM tree appends the commit timestamp to the key. Key columns are prefix-free
+//! (`phantom_types`), so no key of a relation is a prefix of another. A key starts with its
+//! colocation set, so the spans of groups are disjoint by construction and a split moves no data.
 
 use std::fmt;
 
@@ -17,9 +17,9 @@ pub const SYSTEM_SET: u32 = 0;
 pub const FIRST_SET: u32 = 1;
 /// The slot of a table that is not distributed.
 pub const SLOT_WHOLE: u16 = 0;
-/// The longest key, in bytes.
+/// The maximum key length in bytes.
 pub const KEY_BYTES_MAX: usize = 8 << 10;
-/// The keyspace of versions.
+/// The keyspace of row versions.
 pub const DATA: u16 = 1;
 
 const RELATION_BYTES: usize = 8;
@@ -44,21 +44,22 @@ impl RelationId {
     pub const NODES: Self = Self { set: SYSTEM_SET, number: 1 };
     /// Counters, by number: 1 is the next OID.
     pub const COUNTERS: Self = Self { set: SYSTEM_SET, number: 3 };
-    /// Table descriptors, by OID; in a group of rows, so that one entry changes both.
+    /// Table descriptors, by OID. Stored in a data group, so that one entry can change both a
+    /// descriptor and rows.
     pub const TABLES: Self = Self { set: FIRST_SET, number: 2 };
     /// The OIDs of tables, by schema and name.
     pub const NAMES: Self = Self { set: FIRST_SET, number: 5 };
-    /// How far sequences are, by OID: the last value that was set aside.
+    /// The last reserved value of each sequence, by OID.
     pub const SEQUENCES: Self = Self { set: FIRST_SET, number: 6 };
-    /// Names of the timestamps of intents, to be locked; it has no rows.
+    /// Lock keys for the timestamps of pending intents; it has no rows.
     pub const INTENTS: Self = Self { set: FIRST_SET, number: 7 };
-    /// Advisory locks, by what clients call them; it has no rows.
+    /// Lock keys for clients' advisory locks; it has no rows.
     pub const ADVISORY: Self = Self { set: FIRST_SET, number: 8 };
-    /// What has committed, by its idempotency key. A row is empty: its version says when.
+    /// Committed transactions, by idempotency key. Rows are empty; the version is the commit time.
     pub const OUTCOMES: Self = Self { set: FIRST_SET, number: 9 };
-    /// What ANALYZE has found out about tables, by their OIDs.
+    /// Table statistics from ANALYZE, by OID.
     pub const STATISTICS: Self = Self { set: FIRST_SET, number: 10 };
-    /// Descriptors as release 0.1 wrote them, which stay where they are.
+    /// Table descriptors written by release 0.1, which are not migrated.
     pub const FORMER_TABLES: Self = Self { set: SYSTEM_SET, number: 2 };
 
     /// The schema keys of a colocation set: descriptor versions, by OID.
@@ -66,12 +67,12 @@ impl RelationId {
         Self { set, number: 4 }
     }
 
-    /// The bytes that all keys of the relation begin with.
+    /// The prefix of all keys of the relation.
     pub fn prefix(self) -> [u8; RELATION_BYTES] {
         (u64::from(self.set) << 32 | u64::from(self.number)).to_be_bytes()
     }
 
-    /// A key: the relation, the whole-table slot, and encoded key columns.
+    /// Builds a key from the relation, the whole-table slot and encoded key columns.
     pub fn key(self, columns: &[u8]) -> Vec<u8> {
         let mut key = Vec::with_capacity(RELATION_BYTES + 2 + columns.len());
         key.extend_from_slice(&self.prefix());
@@ -80,14 +81,14 @@ impl RelationId {
         key
     }
 
-    /// The first key after all of the relation.
+    /// The exclusive upper bound of the relation's keys.
     pub fn end(self) -> [u8; RELATION_BYTES] {
         let id = u64::from(self.set) << 32 | u64::from(self.number);
         // The last relation of the last set is never used.
         id.checked_add(1).expect("relation numbers are allocated from below").to_be_bytes()
     }
 
-    /// The relation and key columns of a key.
+    /// Splits a key into its relation and key columns.
     ///
     /// # Errors
     /// `None` if it is too short to be one.
@@ -99,7 +100,7 @@ impl RelationId {
     }
 }
 
-/// The value that holds a row.
+/// Encodes a row as a stored value.
 pub fn value_of(row: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(1 + row.len());
     value.push(0);
@@ -107,7 +108,7 @@ pub fn value_of(row: &[u8]) -> Vec<u8> {
     value
 }
 
-/// The row in a value.
+/// Extracts the row from a stored value.
 ///
 /// # Errors
 /// `None` for flags that this release does not write: a newer value, or not a value.

@@ -1,17 +1,19 @@
-//! Versions: which write becomes visible when, and which read sees what.
+//! Multi-version concurrency control: when writes become visible, and which versions a read sees.
 //!
-//! A group's leader asks `Admissions` before it touches a key and reads through a `Reader` pinned
-//! to one LSM snapshot; `key` says how keys and values are laid out. Rules, each a test:
+//! A group's leader consults the lock table, `Admissions`, before it touches a key. It reads
+//! through a `Reader`, which is pinned to one LSM snapshot. `key` defines the layout of keys and
+//! values. Each of these rules has a test:
 //!
-//! - A write holds the latches of its keys from before it looks at them until its entry is applied
-//!   or refused; so what it saw is still the newest version when it commits.
-//! - A read at `r` waits for proposals in flight at or below `r` that touch what it reads, and for
-//!   nothing else; a scan of an hour delays no writer.
-//! - Versions that a running read may want are kept; no read begins that may want others.
-//! - What a transaction has written before it commits nobody else sees, and nobody writes over.
+//! - A write latches its keys before it reads them and until its entry is applied or rejected. So
+//!   the versions that it read are still the newest when it commits.
+//! - A read at `r` waits only for proposals in flight at or below `r` that touch its keys. Reads
+//!   never delay writers, even in a scan that takes an hour.
+//! - Versions that a running read may need are kept; a read that may need collected ones is
+//!   refused.
+//! - Other transactions can neither see nor overwrite a transaction's uncommitted writes.
 //! - A commit timestamp is above every read served before it and every version of its keys.
 //!
-//! Nothing here knows SQL, rows, sockets or how an entry is replicated.
+//! This crate knows nothing of SQL, row formats, sockets or replication.
 
 mod admission;
 mod horizon;

@@ -1,4 +1,4 @@
-//! One snapshot of a group's versions, at one timestamp.
+//! Reads a group's rows at one timestamp from one engine snapshot.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Timestamp, sqlstate};
@@ -7,8 +7,8 @@ use phantom_lsm::{Cached, Direction, Engine, Keyspace, Sight, Slice, Snapshot, S
 use crate::horizon::Reading;
 use crate::key::{DATA, row_of};
 
-/// Reads what is seen at a timestamp from a pinned state of the engine. Cheap to clone; may
-/// move to another thread.
+/// Reads the rows that are visible at a timestamp from an engine snapshot. Cheap to clone; may move
+/// to another thread.
 #[derive(Clone)]
 pub struct Reader {
     engine: Arc<Engine>,
@@ -16,14 +16,14 @@ pub struct Reader {
     sight: Sight,
 }
 
-/// What stays as it is for a reader and its scans.
+/// The state that a reader and its scans keep pinned.
 struct Pinned {
     snapshot: Snapshot,
-    /// None for one that wants the newest versions: those are never collected.
+    /// `None` for a reader of the newest versions, which are never collected.
     _reading: Option<Reading>,
 }
 
-/// A row where it lies, and when it was written.
+/// A stored row, pinned in place without a copy, and its version.
 pub struct Row {
     value: Slice,
     /// Its commit timestamp.
@@ -38,14 +38,14 @@ impl Row {
 }
 
 impl Reader {
-    /// Pins the engine's present state, for a read whose timestamp has been passed: what is committed at
-    /// or below it must be applied.
+    /// Takes an engine snapshot for a read. All commits at or below the read's timestamp must
+    /// already be applied.
     pub fn new(engine: Arc<Engine>, reading: Reading) -> Self {
         let sight = reading.sight().clone();
         Self::pinned(engine, sight, Some(reading))
     }
 
-    /// Pins the engine's present state to read the newest versions in it that `sight` shows.
+    /// Takes an engine snapshot to read the newest versions that `sight` allows.
     pub fn newest(engine: Arc<Engine>, sight: Sight) -> Self {
         Self::pinned(engine, sight, None)
     }
@@ -55,18 +55,18 @@ impl Reader {
         Self { engine, pinned, sight }
     }
 
-    /// Which versions it sees.
+    /// The versions that are visible to this reader.
     pub fn sight(&self) -> &Sight {
         &self.sight
     }
 
-    /// The row of a key, waiting for the disk if need be.
+    /// Reads the row of a key, blocking on the disk if necessary.
     pub fn get(&self, key: &[u8]) -> Result<Option<Row>, phantom_base::Error> {
         let found = self.engine.get_at(&self.pinned.snapshot, Keyspace(DATA), key, &self.sight);
         found.map_err(|error| answer(&error))?.map(checked).transpose()
     }
 
-    /// The row of a key if memory has it; never waits for the disk.
+    /// Reads the row of a key from memory only; never blocks on the disk.
     pub fn get_cached(&self, key: &[u8]) -> Result<Cached<Option<Row>>, phantom_base::Error> {
         let found =
             self.engine.get_at_cached(&self.pinned.snapshot, Keyspace(DATA), key, &self.sight);
@@ -76,8 +76,8 @@ impl Reader {
         })
     }
 
-    /// The intents of somebody else over one of these keys, waiting for the disk if need be; `others` are
-    /// those whose fate is open, sorted. Nobody writes there until it is known.
+    /// Finds another transaction's pending intent on one of `keys`, which must not be overwritten
+    /// until it is decided. `others` lists the pending timestamps, sorted. May block on the disk.
     pub fn intents_over(
         &self,
         keys: &[Vec<u8>],
@@ -93,13 +93,13 @@ impl Reader {
         Ok(None)
     }
 
-    /// About how many bytes there are from one key to before another, versions included that it does not see.
+    /// Estimates the bytes in `start..end`, including versions that this reader does not see.
     pub fn bytes_between(&self, start: &[u8], end: &[u8]) -> Result<u64, phantom_base::Error> {
         let bytes = self.engine.bytes_between(Keyspace(DATA), start, end);
         bytes.map_err(|error| answer(&error))
     }
 
-    /// Keys that part a span into fewer than so many pieces of about equal size, in order.
+    /// Returns fewer than `pieces` sorted keys that split a span into parts of about equal size.
     pub fn keys_between(
         &self,
         span: (&[u8], &[u8]),
@@ -109,12 +109,12 @@ impl Reader {
         keys.map_err(|error| answer(&error))
     }
 
-    /// All rows from `start`, included, to `end`, not included, in key order.
+    /// Scans the rows in `start..end` in key order.
     pub fn scan(&self, start: &[u8], end: &[u8]) -> Result<RowIter, phantom_base::Error> {
         self.scan_towards(Direction::Forward, start, end)
     }
 
-    /// The same, or the last row first.
+    /// Scans the rows in `start..end` in the given direction.
     pub fn scan_towards(
         &self,
         direction: Direction,
@@ -131,7 +131,7 @@ impl Reader {
     }
 }
 
-/// A row that a scan came to.
+/// A row returned by a scan.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
     /// Its whole key.
@@ -142,7 +142,7 @@ pub struct Entry<'a> {
     pub version: Timestamp,
 }
 
-/// A scan of rows in key order, or from the last one.
+/// A forward or backward scan of rows.
 pub struct RowIter {
     iter: VersionIter,
     _pinned: Arc<Pinned>,

@@ -1,18 +1,19 @@
-//! Who may look at and write which keys of one group now: latches of requests, row locks of transactions.
+//! The lock table of one group: latches of single requests and row locks of transactions.
 //!
-//! Lives in the leader's memory only. Whoever wants keys queues for each of them; since a request enters
-//! all its queues at once, no two requests wait for each other. What is held belongs to an *owner*: a
-//! request that is a transaction by itself, or a transaction, whose requests come one after the other
-//! and whose locks stay until it ends. Transactions can wait for each other in a circle; whoever would
-//! close it is told and does not wait. A session may have two owners, one for its transaction and one for
-//! locks that outlast it: such *companions* keep each other from nothing, and who waits for one waits for both.
+//! It exists only in the leader's memory. Each key has a wait queue. A request joins all its queues
+//! at once, so two single requests cannot deadlock. Locks belong to an *owner*: either a request
+//! that is a transaction by itself, or a transaction, which sends one request at a time and keeps
+//! its locks until it ends. Transactions can deadlock; the request that would close the cycle is
+//! refused instead of queued. A session may have two owners, one for its transaction and one for
+//! locks that outlast it. Such *companions* never block each other, and deadlock detection treats
+//! them as one.
 //!
-//! Who wants a key in a mode that keeps nothing from its holders, nor from any who wait for it, does not queue.
+//! A request skips the queue if its mode conflicts with neither the holders nor the waiters.
 //!
-//! An owner that has been proposed has a commit timestamp; reads at or above it wait until its entry is
-//! applied or refused. Reads take nothing.
+//! An owner whose entry has been proposed has a commit timestamp. Reads at or above it wait until
+//! the entry is applied or rejected. Reads take no locks.
 //!
-//! The four modes and what they leave to others are PostgreSQL's:
+//! The four lock modes and their conflicts are PostgreSQL's:
 //!
 //! ```text
 //! held by another     KEY SHARE  SHARE  NO KEY UPDATE  UPDATE
@@ -30,31 +31,31 @@ use std::ops::Bound;
 
 use phantom_base::{Map, Set, Timestamp};
 
-/// The caller's number of a request.
+/// The id of a request, chosen by the caller.
 pub type RequestId = u64;
 
-/// Who holds: the number of a request that is a transaction by itself, or one that the caller has given
-/// to a transaction and to no request.
+/// The id of a lock owner: the id of a request that is a transaction by itself, or a transaction's
+/// id, which must differ from all request ids.
 pub type Owner = u64;
 
-/// How much a lock leaves to others; each covers those before it.
+/// A row lock mode. Each mode is stronger than those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mode {
-    /// The row's key stays.
+    /// Prevents deletion of the row and changes to its key.
     KeyShare,
-    /// The row stays.
+    /// Prevents all changes to the row.
     Share,
-    /// The row changes, its key does not.
+    /// Allows the holder to update the row, except for its key.
     NoKeyUpdate,
-    /// The row changes in any way, or comes or goes.
+    /// Allows the holder to insert, delete or update the row in any way.
     Update,
 }
 
 impl Mode {
-    /// From the lowest to the highest.
+    /// All modes, from weakest to strongest.
     pub const ALL: [Self; 4] = [Self::KeyShare, Self::Share, Self::NoKeyUpdate, Self::Update];
 
-    /// Whether another owner may not hold the one beside the other.
+    /// Whether two different owners cannot hold these modes on one key at the same time.
     pub fn conflicts(self, other: Self) -> bool {
         match self {
             Self::KeyShare => other == Self::Update,
@@ -65,60 +66,61 @@ impl Mode {
     }
 }
 
-/// What a read touches.
+/// The keys that a read covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reads {
     /// Single keys.
     Keys(Vec<Vec<u8>>),
-    /// All keys from the first, included, to the second, not included.
+    /// A key range: start inclusive, end exclusive.
     Span(Vec<u8>, Vec<u8>),
 }
 
-/// What has come of asking for locks.
+/// The outcome of a lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asked {
-    /// They are held.
+    /// All locks were granted.
     Held,
-    /// The request is returned by whoever's end lets it go on.
+    /// The request is queued. The call that later unblocks it returns its id.
     Waits,
-    /// Somebody waits for this owner whom it would wait for: it does not, and holds what it held and
-    /// whatever was free.
+    /// Waiting would deadlock, so the request is not queued. The owner keeps its earlier locks and
+    /// those that were granted at once.
     Deadlock,
 }
 
-/// What one group has admitted and what has not ended.
+/// The lock table of one group, with its waiting requests and proposed commits.
 #[derive(Debug, Default)]
 pub struct Admissions {
-    /// Who has and who wants each key.
+    /// The holders and waiters of each key.
     queues: Map<Vec<u8>, Queue>,
     owners: Map<Owner, Holding>,
     /// Requests that wait for locks.
     waits: Map<RequestId, Wait>,
     reads: Map<RequestId, usize>,
-    /// When owners commit that were proposed.
+    /// The commit timestamps of owners whose entries have been proposed.
     proposed: Map<Owner, Timestamp>,
-    /// Those of them that commit more than they hold: all reads above them wait.
+    /// Proposed owners that also commit keys they have not locked. All reads at or above their
+    /// timestamps wait.
     wide: Set<Owner>,
 }
 
-/// Who has a key and who wants it. Most keys have one holder, who takes no memory of its own.
+/// The holders and waiters of a key. Most keys have one holder, which is stored inline.
 #[derive(Debug)]
 struct Queue {
     holder: (Owner, Mode),
-    /// Others beside it.
+    /// Further holders.
     beside: Vec<(Owner, Mode)>,
-    /// Those that wait, in their order; who has it in a lower mode already comes before who has it not.
+    /// The waiters in order. Lock upgrades go ahead of new requests.
     behind: VecDeque<(RequestId, Mode)>,
 }
 
-/// What an owner has.
+/// The state of one owner.
 #[derive(Debug, Default)]
 struct Holding {
-    /// The keys that it has got, or got in a higher mode, in that order; each with the mode that it had before.
+    /// Its acquisitions and upgrades in order, each with the mode that it held before.
     taken: Vec<(Vec<u8>, Option<Mode>)>,
     /// Set when it is proposed.
     commit: Option<Timestamp>,
-    /// Reads that wait for its end.
+    /// Reads that wait for this owner to finish.
     readers: Vec<RequestId>,
     /// Its request that waits for locks.
     waiting: Option<RequestId>,
@@ -130,7 +132,7 @@ struct Holding {
 #[derive(Debug)]
 struct Wait {
     owner: Owner,
-    /// Keys that it does not have yet.
+    /// The keys that have not been granted yet.
     missing: Vec<Vec<u8>>,
 }
 
@@ -143,18 +145,18 @@ impl Queue {
         self.holders().find(|(holder, _)| *holder == owner).map(|(_, mode)| mode)
     }
 
-    /// Whether others hold it in a way that leaves nothing to an owner who wants it so.
+    /// Whether another owner, companions aside, holds the key in a conflicting mode.
     fn is_closed_to(&self, owner: Owner, companions: &[Owner], mode: Mode) -> bool {
         let mut others = self.holders().filter(|(holder, _)| *holder != owner);
         others.any(|(holder, held)| held.conflicts(mode) && !companions.contains(&holder))
     }
 
-    /// Whether an owner who wants it so does not get it at once.
+    /// Whether a request for this mode would have to wait.
     fn keeps_waiting(&self, owner: Owner, companions: &[Owner], mode: Mode) -> bool {
         match self.mode_of(owner) {
             Some(held) if held >= mode => false,
             held => {
-                // Whoever waits may wait for a companion.
+                // Holders and their companions skip the queue: its waiters may be waiting for them.
                 let has_it =
                     held.is_some() || companions.iter().any(|it| self.mode_of(*it).is_some());
                 let is_behind = self.behind.iter().any(|(_, wanted)| wanted.conflicts(mode));
@@ -163,7 +165,7 @@ impl Queue {
         }
     }
 
-    /// Makes an owner a holder, or raises what it holds; returns what it held before.
+    /// Adds a holder or upgrades its mode; returns the mode that it held before.
     fn admit(&mut self, owner: Owner, mode: Mode) -> Option<Mode> {
         let all = [&mut self.holder].into_iter().chain(&mut self.beside);
         for (holder, held) in all {
@@ -175,7 +177,7 @@ impl Queue {
         None
     }
 
-    /// Lets a holder go; whether another one is left.
+    /// Removes a holder; returns whether any holder remains.
     fn leave(&mut self, owner: Owner) -> bool {
         if self.holder.0 != owner {
             self.beside.retain(|(holder, _)| *holder != owner);
@@ -189,8 +191,8 @@ impl Queue {
 }
 
 impl Admissions {
-    /// Asks for locks in the name of an owner, for one of its requests at a time. A key that is
-    /// named twice is wanted in the higher mode.
+    /// Requests locks for an owner, which may have only one request at a time. A key that is listed
+    /// twice is locked in the stronger mode.
     pub fn lock(
         &mut self,
         request: RequestId,
@@ -239,7 +241,7 @@ impl Admissions {
         let holds_any = !holding.taken.is_empty();
         holding.waiting = Some(request);
         self.waits.insert(request, Wait { owner, missing });
-        // Nobody waits for who has just come and has nothing.
+        // A new owner without locks blocks no one, so it cannot close a cycle.
         let may_be_awaited = had_any || holds_any || !companions.is_empty();
         if may_be_awaited && self.is_in_a_circle(request) {
             let freed = self.leave_queues(request);
@@ -255,13 +257,13 @@ impl Admissions {
         self.queues.get(key).is_some_and(|queue| queue.keeps_waiting(owner, companions, mode))
     }
 
-    /// Whether an owner has a lock, in this mode or a higher one.
+    /// Whether an owner holds a lock in this mode or a stronger one.
     pub fn holds(&self, owner: Owner, key: &[u8], mode: Mode) -> bool {
         self.queues.get(key).and_then(|queue| queue.mode_of(owner)).is_some_and(|held| held >= mode)
     }
 
-    /// The keys of a span, from `start` to before `end`, that others have locked or wait for, each with
-    /// the lowest mode in which an owner would wait for it too.
+    /// The keys in `start..end` that others hold or wait for, each with the weakest mode in which
+    /// `owner` would have to wait.
     pub fn taken(&self, owner: Owner, start: &[u8], end: &[u8]) -> Map<Vec<u8>, Mode> {
         if start >= end {
             return Map::new();
@@ -276,7 +278,7 @@ impl Admissions {
         self.queues.range(span).filter_map(lowest).collect()
     }
 
-    /// Makes two owners those of one session, until one of them ends.
+    /// Makes two owners companions (owners of one session) until one of them finishes.
     pub fn accompany(&mut self, owner: Owner, other: Owner) {
         assert!(owner != other, "{owner} is nobody's companion but another's");
         for (one, other) in [(owner, other), (other, owner)] {
@@ -291,8 +293,8 @@ impl Admissions {
         self.owners.get(&owner).map_or(&[], |holding| &holding.companions)
     }
 
-    /// Who holds keys, and who waits for each in their order, of those that are wanted and of those for which
-    /// somebody waits. The last word says who holds.
+    /// Lists the holders and then the waiters of each key that has waiters or matches `is_wanted`.
+    /// The flag is true for a holder.
     pub fn shown(&self, is_wanted: impl Fn(&[u8]) -> bool) -> Vec<(&[u8], Owner, Mode, bool)> {
         let mut found = Vec::new();
         for (key, queue) in &self.queues {
@@ -327,7 +329,7 @@ impl Admissions {
         self.waits.keys().map(|request| (*request, self.in_the_way_of(*request))).collect()
     }
 
-    /// The owners for whom a request waits: who has its keys, and who wanted them before.
+    /// The owners that block a request: conflicting holders of its keys, and earlier waiters.
     fn in_the_way_of(&self, request: RequestId) -> Set<Owner> {
         let wait = self.waits.get(&request).expect("the caller looked");
         let mut found = Set::new();
@@ -348,7 +350,7 @@ impl Admissions {
         found
     }
 
-    /// Whether a request would wait for its own owner, through others that wait.
+    /// Whether a request is in a cycle of the wait-for graph.
     fn is_in_a_circle(&self, request: RequestId) -> bool {
         let owner = self.waits.get(&request).expect("the caller has put it there").owner;
         let (mut seen, mut next) = (Set::new(), vec![request]);
@@ -366,8 +368,8 @@ impl Admissions {
         false
     }
 
-    /// Notes that an owner which waits for nothing was proposed with a commit timestamp. One that is
-    /// `wide` commits rows whose keys it does not hold.
+    /// Records that an owner's entry was proposed with a commit timestamp. The owner must not be
+    /// waiting. `is_wide` means that it also commits rows that it has not locked.
     pub fn proposed(&mut self, owner: Owner, commit: Timestamp, is_wide: bool) {
         let holding = self.owners.get_mut(&owner).expect("only who was admitted is proposed");
         assert!(holding.waiting.is_none(), "{owner} was proposed before it held its locks");
@@ -379,7 +381,8 @@ impl Admissions {
         }
     }
 
-    /// Admits a read at `r`; true if nothing in flight at or below `r` touches what it reads.
+    /// Admits a read at timestamp `r`. Returns false, and queues the read, if a proposed commit at
+    /// or below `r` touches its keys.
     pub fn read(&mut self, request: RequestId, reads: &Reads, r: Timestamp) -> bool {
         assert!(!self.owners.contains_key(&request), "request {request} is a write's");
         assert!(!self.reads.contains_key(&request), "request {request} is in use");
@@ -418,8 +421,8 @@ impl Admissions {
         false
     }
 
-    /// Ends an owner, whether applied, refused or given up, and returns the requests that may go on
-    /// now: those that hold all they have asked for, and reads that wait for nothing more.
+    /// Releases all locks of an owner that was applied, rejected or abandoned. Returns the lock
+    /// requests and reads that are now unblocked.
     pub fn finish(&mut self, owner: Owner) -> Vec<RequestId> {
         let mut ready = self.give_up(owner);
         let holding = self.owners.remove(&owner).expect("only who was admitted is finished");
@@ -444,7 +447,7 @@ impl Admissions {
         ready
     }
 
-    /// Ends an owner's wait; it keeps what it has. Returns the requests that may go on now.
+    /// Cancels an owner's wait but keeps its locks. Returns the requests that are now unblocked.
     pub fn give_up(&mut self, owner: Owner) -> Vec<RequestId> {
         let waiting = self.owners.get(&owner).and_then(|holding| holding.waiting);
         waiting.map_or_else(Vec::new, |request| self.leave_queues(request))
@@ -470,7 +473,7 @@ impl Admissions {
             self.promote(key, ready);
             return;
         }
-        // The next one takes its place, where there is one.
+        // The first waiter, if any, becomes the holder.
         let Some((next, mode)) = queue.behind.pop_front() else {
             self.queues.remove(key);
             return;
@@ -481,7 +484,7 @@ impl Admissions {
         self.promote(key, ready);
     }
 
-    /// Lets those in that wait for a key and are not kept out by its holders any more, in their order.
+    /// Grants a key to its waiters in order, until one conflicts with the holders.
     fn promote(&mut self, key: &[u8], ready: &mut Vec<RequestId>) {
         loop {
             let queue = self.queues.get_mut(key).expect("it has a holder");
@@ -497,7 +500,7 @@ impl Admissions {
         }
     }
 
-    /// A request has got one of its keys.
+    /// Records that a request was granted one of its keys.
     fn granted(
         &mut self,
         request: RequestId,
@@ -516,33 +519,33 @@ impl Admissions {
         }
     }
 
-    /// Gives up a read that still waits; one that was admitted needs no end.
+    /// Cancels a waiting read. An admitted read needs no clean-up.
     pub fn forget_read(&mut self, request: RequestId) {
         self.reads.remove(&request);
     }
 
-    /// Whether nobody has any key of a span, from `start` to before `end`.
+    /// Whether no key in `start..end` is locked.
     pub fn is_free(&self, start: &[u8], end: &[u8]) -> bool {
         let span = (Bound::Included(start), Bound::Excluded(end));
         start >= end || self.queues.range::<[u8], _>(span).next().is_none()
     }
 
-    /// Whether an owner has not ended.
+    /// Whether an owner is registered and has not finished.
     pub fn is_writing(&self, owner: Owner) -> bool {
         self.owners.contains_key(&owner)
     }
 
-    /// How many have not ended: owners, and reads that wait.
+    /// The number of unfinished owners and the number of waiting reads.
     pub fn len(&self) -> (usize, usize) {
         (self.owners.len(), self.reads.len())
     }
 
-    /// Whether nothing is left.
+    /// Whether there are no owners and no waiting reads.
     pub fn is_empty(&self) -> bool {
         self.len() == (0, 0)
     }
 
-    /// Broken invariants, in words; empty is well.
+    /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
         let mut broken = Vec::new();
         for (key, queue) in &self.queues {

@@ -1,4 +1,4 @@
-//! Row locks and latches: cases, and random transactions that must never stand still.
+//! Row locks and latches: specific cases, and random transactions that must always make progress.
 
 use phantom_base::{Random, SeededRandom, Set};
 
@@ -16,7 +16,7 @@ impl Admissions {
         self.lock(request, owner, keys.into_iter().map(|key| (key, mode)).collect())
     }
 
-    /// Asks for the latches of a write that is a transaction by itself; true if it holds them all now.
+    /// Requests the latches of a write that is a transaction by itself; true if all were granted.
     pub fn write(&mut self, request: RequestId, keys: Vec<Vec<u8>>) -> bool {
         assert!(!self.owners.contains_key(&request), "request {request} is in use");
         match self.lock_all(request, request, keys, Mode::Update) {
@@ -202,7 +202,7 @@ fn who_would_close_a_circle_is_told_and_does_not_wait() {
     assert_eq!(locks.lock_all(13, 103, keys(&["a"]), Mode::Update), Asked::Deadlock);
     assert_eq!(locks.finish(103), [12]);
     assert_eq!(locks.finish(102), [11]);
-    // Two that share a row and both want to change it.
+    // Two owners share a row, and both try to upgrade.
     let mut locks = Admissions::default();
     for owner in [101, 102] {
         assert_eq!(locks.lock_all(owner - 100, owner, keys(&["a"]), Mode::Share), Asked::Held);
@@ -222,7 +222,7 @@ fn a_write_of_two_keys_can_be_in_a_circle_too() {
     assert_eq!(locks.finish(101), [2]);
 }
 
-/// Whether anybody waits for himself, by a search that knows only who waits for whom.
+/// Whether the wait-for graph has a cycle, by an independent search.
 fn has_a_circle(locks: &Admissions) -> bool {
     let waits: Map<Owner, Set<Owner>> =
         locks.waits.iter().map(|(id, wait)| (wait.owner, locks.in_the_way_of(*id))).collect();
@@ -322,7 +322,7 @@ fn companions_keep_each_other_from_nothing_and_are_waited_for_together() {
         "3 waits for 1, which is the same session"
     );
     assert_eq!(locks.lock(15, 1, key("c")), Asked::Deadlock);
-    // Both have to let go.
+    // Both companions must release their locks.
     assert_eq!(locks.finish(1), []);
     assert_eq!(locks.finish(2), [13]);
     assert_eq!(locks.finish(3), []);

@@ -1,33 +1,35 @@
-//! How an owner gives some of its locks back before its end: those of a statement that has failed or has not
-//! needed them, and those since a savepoint. All return the requests that may go on now.
+//! Early release of some of an owner's locks: those that a statement took but failed or did not
+//! need, and those taken since a savepoint. Each release returns the requests that are now
+//! unblocked.
 
 use super::{Admissions, Mode, Owner, RequestId};
 
 impl Admissions {
-    /// How much an owner has taken so far: what `finish_since` goes back to.
+    /// The current position in an owner's list of acquisitions, for a later `finish_since`.
     pub fn mark(&self, owner: Owner) -> usize {
         self.owners.get(&owner).map_or(0, |holding| holding.taken.len())
     }
 
-    /// Leaves an owner the locks that it had at a mark, in the modes of then.
+    /// Cancels an owner's wait and rolls its locks and their modes back to `mark`.
     pub fn finish_since(&mut self, owner: Owner, mark: usize) -> Vec<RequestId> {
         let mut ready = self.give_up(owner);
         ready.extend(self.narrow(owner, mark, |_| None));
         ready
     }
 
-    /// The same for some keys alone, which are sorted.
+    /// Rolls back to `mark` only the locks on `keys`, which must be sorted.
     pub fn release(&mut self, owner: Owner, mark: usize, keys: &[Vec<u8>]) -> Vec<RequestId> {
         let stays = |key: &[u8]| keys.binary_search_by_key(&key, Vec::as_slice).is_err();
         self.narrow(owner, mark, |key| stays(key).then_some(Mode::Update))
     }
 
-    /// Leaves an owner a key that it holds in a lower mode, or not at all.
+    /// Downgrades an owner's lock on `key` to `left`, or releases it if `left` is `None`.
     pub fn lower(&mut self, owner: Owner, key: &[u8], left: Option<Mode>) -> Vec<RequestId> {
         self.narrow(owner, 0, |held| if held == key { left } else { Some(Mode::Update) })
     }
 
-    /// Leaves an owner of what it has taken since a mark no more than is `needed` of each key.
+    /// Reduces each lock taken since `mark` to the mode that `needed` returns for its key, but not
+    /// below the mode held at the mark.
     pub fn narrow(
         &mut self,
         owner: Owner,

@@ -1,8 +1,9 @@
-//! What a transaction has written and not committed: its own statements see it, nobody else's do.
+//! A transaction's write buffer: uncommitted rows that only its own statements see.
 //!
-//! A `View` is a reader with such rows over it. They have no commit timestamp yet and are told with
-//! `OWN`, which is above all: whoever compares versions finds a row of its own the same each time. Each
-//! knows the version whose place it takes, which must still be the newest when the transaction commits.
+//! A `View` layers these rows over a `Reader`. They have no commit timestamp yet and report the
+//! version `OWN`, which is above all others and constant, so version checks on them always agree.
+//! Each buffered row remembers the version that it replaces, which must still be the newest at
+//! commit.
 
 use std::collections::btree_map;
 use std::ops::Bound;
@@ -16,11 +17,11 @@ use crate::reader::{Entry, Reader, Row, RowIter};
 /// The version of a row that the reader's own transaction has written.
 pub const OWN: Timestamp = Timestamp::MAX;
 
-/// Stands for the version that was seen where nobody has looked: who has a certain other row has this one,
-/// as the entry of an index is its row's.
+/// Marks a write whose previous version was not read and needs no check, because the lock on
+/// another row covers it. For example, an index entry is covered by its table row.
 pub const COVERED: Timestamp = Timestamp(u64::MAX - 1);
 
-/// Bytes that a row takes beside its key and itself.
+/// The estimated memory overhead of a buffered row, in bytes.
 const ROW_BYTES: usize = 64;
 
 /// A row that a transaction has written.
@@ -28,18 +29,18 @@ const ROW_BYTES: usize = 64;
 pub struct Own {
     /// The row; `None` if it is deleted.
     pub row: Option<Arc<[u8]>>,
-    /// The committed version that the transaction saw in its place first; `MIN` if there was none,
-    /// `COVERED` if that does not matter.
+    /// The committed version that the transaction first read for this key: `MIN` if there was none,
+    /// `COVERED` if it needs no check.
     pub seen: Timestamp,
 }
 
 impl Own {
-    /// Bytes that it takes under its key.
+    /// The memory that this row takes together with its key, in bytes.
     pub fn size_bytes(&self, key: &[u8]) -> usize {
         key.len() + ROW_BYTES + self.row.as_ref().map_or(0, |row| row.len())
     }
 
-    /// Whether a row can have been written here over the version `seen`.
+    /// Whether a write that read the version `seen` is consistent with this buffered row.
     fn allows(&self, seen: Timestamp) -> bool {
         seen == OWN || seen == self.seen || self.row.is_none()
     }
@@ -49,35 +50,36 @@ impl Own {
     }
 }
 
-/// The rows that a transaction has written, by whole key.
+/// The write buffer of a transaction, by full key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overlay {
     rows: Map<Vec<u8>, Own>,
     bytes: usize,
-    /// Goes up by one with each row that is written, and to the next multiple of 2^32 when one is taken
-    /// back: copies that have had the same writes since they were equal have the same one.
+    /// Increases by one with each write, and to the next multiple of 2^32 with each undo. Equal
+    /// copies that receive the same writes keep the same revision.
     revision: u64,
 }
 
 impl Overlay {
-    /// Rows as they came from another copy, in its revision.
+    /// Sets the revision, for an overlay that was rebuilt from another copy's rows.
     #[must_use]
     pub fn at_revision(mut self, revision: u64) -> Self {
         self.revision = revision;
         self
     }
 
-    /// Which state it is in.
+    /// The revision number, which changes with every write and undo.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Whether a row can have been written over the version `seen`, as far as this transaction knows.
+    /// Whether a write to `key` that read the version `seen` is consistent with this buffer.
     pub fn allows(&self, key: &[u8], seen: Timestamp) -> bool {
         self.rows.get(key).map_or(seen != OWN, |before| before.allows(seen))
     }
 
-    /// Writes a row over the version `seen`, which this must allow, or over what stands here already.
+    /// Buffers a row, or a deletion, that replaces the version `seen`. `allows` must hold. A key
+    /// that is already buffered keeps its first `seen`.
     pub fn write(&mut self, key: Vec<u8>, row: Option<Arc<[u8]>>, seen: Timestamp) {
         let size = |row: &Option<Arc<[u8]>>| row.as_ref().map_or(0, |row| row.len());
         self.revision += 1;
@@ -99,7 +101,7 @@ impl Overlay {
         assert!(is_allowed, "a row is written over what was read there");
     }
 
-    /// Takes a write back: what stood there `before` it does again.
+    /// Undoes a write by restoring the key's previous entry, `before`.
     pub fn put_back(&mut self, key: Vec<u8>, before: Option<Own>) {
         self.revision = (self.revision | u64::from(u32::MAX)) + 1;
         let written = self.rows.remove(&key).expect("only what was written is taken back");
@@ -110,22 +112,22 @@ impl Overlay {
         }
     }
 
-    /// What stands under a whole key.
+    /// The buffered write for a full key.
     pub fn get(&self, key: &[u8]) -> Option<&Own> {
         self.rows.get(key)
     }
 
-    /// All of it, in key order.
+    /// All buffered writes, in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&Vec<u8>, &Own)> {
         self.rows.iter()
     }
 
-    /// What must still stand over the version that was seen when the transaction commits, in key order.
+    /// The writes whose `seen` version must be checked at commit, in key order.
     pub fn compared(&self) -> impl Iterator<Item = (&Vec<u8>, &Own)> {
         self.rows.iter().filter(|(_, own)| own.seen != COVERED)
     }
 
-    /// What stands from one key, included, to another, not included, in key order.
+    /// The buffered writes in `start..end`, in key order.
     pub fn span<'a>(
         &'a self,
         start: &[u8],
@@ -146,12 +148,12 @@ impl Overlay {
         self.rows.is_empty()
     }
 
-    /// Bytes that it takes.
+    /// The estimated memory use in bytes.
     pub fn size_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The first row after `from`, before `end`; or the last.
+    /// The first row between `from` and `end`, or the last one for a backward scan.
     fn next(
         &self,
         direction: Direction,
@@ -169,7 +171,8 @@ impl Overlay {
     }
 }
 
-/// Rows as one transaction sees them. Cheap to clone; may move to another thread.
+/// A transaction's view: its own writes over stored rows. Cheap to clone; may move to another
+/// thread.
 #[derive(Clone)]
 pub struct View {
     reader: Reader,
@@ -179,9 +182,9 @@ pub struct View {
 
 /// A row of a view.
 pub enum Seen<'a> {
-    /// Of storage.
+    /// A row from storage.
     Stored(Row),
-    /// Of the transaction itself.
+    /// A row from the transaction's write buffer.
     Own(&'a [u8]),
 }
 
@@ -204,7 +207,7 @@ impl Seen<'_> {
 }
 
 impl View {
-    /// What a transaction with these writes reads.
+    /// Creates a view of `reader` with the writes in `own` on top.
     pub fn new(reader: Reader, own: &Arc<Overlay>) -> Self {
         Self { reader, own: (!own.is_empty()).then(|| Arc::clone(own)) }
     }
@@ -213,12 +216,12 @@ impl View {
         self.own.as_ref()?.get(key)
     }
 
-    /// What lies under the transaction's own rows.
+    /// The underlying reader, without the buffered writes.
     pub fn stored(&self) -> &Reader {
         &self.reader
     }
 
-    /// The row of a key, waiting for the disk if need be.
+    /// Reads the row of a key, blocking on the disk if necessary.
     ///
     /// # Errors
     /// Those of storage.
@@ -229,7 +232,7 @@ impl View {
         }
     }
 
-    /// The row of a key without what the transaction has written there.
+    /// Reads the stored row of a key, ignoring the buffered writes.
     ///
     /// # Errors
     /// Those of storage.
@@ -237,7 +240,7 @@ impl View {
         Ok(self.reader.get(key)?.map(Seen::Stored))
     }
 
-    /// The keys that it has written from one, included, to another, not included, in their order.
+    /// The keys of the buffered writes in `start..end`, in order.
     pub fn written<'a>(
         &'a self,
         start: &[u8],
@@ -247,7 +250,7 @@ impl View {
         own.into_iter().flatten().map(|(key, _)| key)
     }
 
-    /// The row of a key if memory has it; never waits for the disk.
+    /// Reads the row of a key from memory only; never blocks on the disk.
     ///
     /// # Errors
     /// Those of storage.
@@ -273,7 +276,7 @@ impl View {
         if others.is_empty() { Ok(None) } else { self.reader.intents_over(keys, others) }
     }
 
-    /// All rows from `start`, included, to `end`, not included, in key order.
+    /// Scans the rows in `start..end` in key order.
     ///
     /// # Errors
     /// Those of storage.
@@ -281,7 +284,7 @@ impl View {
         self.scan_towards(Direction::Forward, start, end)
     }
 
-    /// The same, or the last row first.
+    /// Scans the rows in `start..end` in the given direction.
     ///
     /// # Errors
     /// Those of storage.
@@ -306,20 +309,20 @@ impl View {
     }
 }
 
-/// A scan of a view in key order, or from the last row.
+/// A forward or backward scan of a view.
 pub struct ViewIter {
     stored: RowIter,
-    /// Only while own rows are still to come, or a stored one that was looked at.
+    /// The merge state; present only while buffered rows or a prefetched stored row remain.
     merged: Option<Merged>,
 }
 
 struct Merged {
     own: Arc<Overlay>,
     direction: Direction,
-    /// Between which keys own rows are still to come.
+    /// The key range of the buffered rows that remain.
     from: Bound<Vec<u8>>,
     end: Vec<u8>,
-    /// The own row that was passed last.
+    /// The key of the last buffered row that was visited.
     at: Vec<u8>,
     next: Next,
     /// The stored row that was returned last.
@@ -334,7 +337,7 @@ struct Copied {
     version: Timestamp,
 }
 
-/// What storage has next.
+/// The prefetched next row of storage.
 enum Next {
     Unknown,
     Row(Copied),
@@ -408,7 +411,8 @@ impl Merged {
         }
     }
 
-    /// Goes on to an own row, which takes the place of a stored one of that key; whether there is one.
+    /// Advances to a buffered key, skipping a stored row with that key. Returns false for a
+    /// deletion.
     fn pass(&mut self, own: Vec<u8>) -> bool {
         if matches!(&self.next, Next::Row(stored) if stored.key == own) {
             self.next = Next::Unknown;
@@ -421,7 +425,7 @@ impl Merged {
         self.own_entry().is_some()
     }
 
-    /// The own row that it stands at.
+    /// The buffered row at the current position.
     fn own_entry(&self) -> Option<Entry<'_>> {
         let (key, own) = self.own.rows.get_key_value(&self.at)?;
         own.row.as_deref().map(|row| Entry { key, row, version: OWN })
