@@ -1,17 +1,18 @@
-//! Why elections are held: what an operator asks first when leaders change.
+//! The causes of elections, which an operator needs first when leaders change.
 
 /// Why a replica began to campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionCause {
     /// No leader was heard for an election timeout.
     Silence,
-    /// Its node withdrew what it had promised the leader's, which was not heard either.
+    /// This node withdrew its support from the leader's node, and the leader was silent
+    /// too.
     SupportWithdrawn,
-    /// The leader left and named it heir.
+    /// The leader transferred leadership to this replica.
     Handover,
-    /// The leader said that it leads no more.
+    /// The leader announced that it stepped down.
     Farewell,
-    /// One of these, and the control plane did not come to decide.
+    /// An election was due, and the control plane did not respond in time to start it.
     Alone,
 }
 
@@ -30,7 +31,7 @@ impl Elections {
         *self.0.get_mut(cause.place()).expect("a place for each cause") += 1;
     }
 
-    /// How many were begun for that cause.
+    /// The number of campaigns with that cause.
     pub fn by(&self, cause: ElectionCause) -> u64 {
         self.0.get(cause.place()).copied().expect("a place for each cause")
     }

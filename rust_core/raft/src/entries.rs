@@ -1,9 +1,9 @@
-//! A group's log as the machine sees it: which terms stand where, what is durable, and the bytes
-//! of what is not.
+//! The state machine's view of a group's log: the term of each index, and the entries not yet
+//! durable.
 //!
-//! The machine keeps the terms of all entries as runs (a few numbers a leadership) and the entries
-//! that are not yet durable; older bytes come through `Entries`, from the log. So the machine
-//! never asks for what it has just handed out, and elections touch no disk.
+//! Terms are kept as runs (a few numbers per term). Durable entries are read from the log through
+//! `Entries`. So the machine never reads back an entry that is still being written, and elections
+//! read nothing from disk.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, LogIndex, Term};
 
-/// A place in a group's log. Ordered as logs are compared in elections: by term, then index (R8).
+/// A position in a group's log. Ordered as elections compare logs: by term, then index.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Position {
     /// The term of the entry; first, for the derived order.
@@ -26,19 +26,19 @@ impl fmt::Debug for Position {
     }
 }
 
-/// One item of a group's log. Raft reads no data.
+/// An entry of a group's log. Its data is opaque to Raft.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its place, without gaps from 1.
+    /// The index; indexes start at 1 and have no gaps.
     pub index: LogIndex,
-    /// The leadership that made it.
+    /// The term of the leader that created the entry.
     pub term: Term,
-    /// What it says.
+    /// The payload.
     pub data: Arc<[u8]>,
 }
 
 impl Entry {
-    /// Its place.
+    /// The entry's term and index.
     pub fn position(&self) -> Position {
         Position { index: self.index, term: self.term }
     }
@@ -69,8 +69,8 @@ pub trait Entries {
 /// The machine's view of one group's log.
 #[derive(Debug)]
 pub struct GroupLog {
-    /// The last entry that was released; index 0 of term 0 if none was. Its term stays known: it
-    /// answers the probe of whoever has no more than that.
+    /// The last released entry; index 0 of term 0 if there is none. Its term is kept to probe a
+    /// follower whose log ends there.
     before: Position,
     first: LogIndex,
     last: LogIndex,
@@ -82,7 +82,7 @@ pub struct GroupLog {
 }
 
 impl GroupLog {
-    /// The view of what survived a restart: all of it is durable.
+    /// Rebuilds the view after a restart, when every entry is durable.
     pub fn restore(gid: GroupId, entries: &dyn Entries) -> Self {
         let (first, last) = entries.bounds(gid);
         assert!(first.0 >= 1 && first.0 <= last.0 + 1, "{gid}: bounds {first}..={last}");
@@ -117,7 +117,7 @@ impl GroupLog {
         self.last
     }
 
-    /// The last place; index 0 of term 0 in an empty log.
+    /// The position of the last entry; index 0 of term 0 in an empty log.
     pub fn last_position(&self) -> Position {
         let term = self.term_at(self.last).expect("the last entry's term stays");
         Position { index: self.last, term }
@@ -157,7 +157,7 @@ impl GroupLog {
         (its <= term && released <= index).then_some(self.before)
     }
 
-    /// Puts entries at the end, cutting what stands at their indexes. None of it is durable.
+    /// Appends entries that are not yet durable, truncating any that have their indexes.
     pub fn append(&mut self, entries: &[Entry]) {
         let Some(head) = entries.first() else { return };
         assert!(

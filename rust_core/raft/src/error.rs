@@ -1,8 +1,10 @@
-//! Why a verb was refused, or a peer's message. A refusal has changed nothing.
+//! Errors for refused commands and invalid peer messages. A refusal changes no
+//! state.
 
 use phantom_base::{GroupId, LogIndex, NodeId, ReplicaId, SqlState, Term, sqlstate};
 
-/// A message that cannot be true: its sender has a bug, or has lost what it told.
+/// A message that contradicts local state: its sender has a bug or has lost
+/// durable state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Contradiction {
     /// A second replica says that it leads a term.
@@ -12,38 +14,38 @@ pub enum Contradiction {
         gid: GroupId,
         /// The term.
         term: Term,
-        /// Who is known to lead it.
+        /// The known leader of the term.
         leader: ReplicaId,
-        /// Who says so too.
+        /// The other replica that claims to lead it.
         other: ReplicaId,
     },
-    /// Entries are counted that are not in the log.
+    /// A message refers to entries beyond the end of the local log.
     #[error("{gid}: replica {from} counts entries up to {index}, the log ends at {last}")]
     NotHeld {
         /// The group.
         gid: GroupId,
-        /// Who counted them.
+        /// The sender.
         from: ReplicaId,
-        /// Up to where.
+        /// The index in the message.
         index: LogIndex,
         /// The last entry here.
         last: LogIndex,
     },
 }
 
-/// A typed no.
+/// The reason why a command was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// Another node leads, or nobody.
     #[error("this node does not lead the group; leader: {leader}")]
     NotLeader {
-        /// Who is believed to lead; `NodeId::NONE` if nobody is known.
+        /// The last known leader; `NodeId::NONE` if there is none.
         leader: NodeId,
     },
     /// Too much is in flight; nothing was queued.
     #[error("too many bytes or requests are in flight in the group or on the node")]
     Busy,
-    /// No majority has room on its disks for more entries.
+    /// No majority has enough free space for more entries.
     #[error("too few members of the group have room on their disks")]
     DiskFull,
     /// The entry is over the limit.
@@ -58,25 +60,27 @@ pub enum Refused {
     /// The machine was stopped.
     #[error("the node is stopping")]
     Stopped,
-    /// A campaign of the leader itself.
+    /// The leader itself was asked to campaign.
     #[error("this node leads the group already")]
     Leads,
-    /// A campaign while the leader is heard.
+    /// This replica cannot campaign while it hears or supports a leader.
     #[error("this node hears the leader of the group")]
     SupportsLeader,
-    /// A leader that should leave, and nobody who could lead in its place.
+    /// A leadership transfer has no eligible target.
     #[error("no other member of the group could lead it now")]
     NoHeir,
-    /// A campaign while a vote that it gave may still elect another.
+    /// This replica cannot campaign while its recent vote may still elect
+    /// another.
     #[error("this node has just voted for another")]
     SupportsCandidate,
-    /// A campaign of a replica that lacks entries which nobody keeps.
+    /// This replica cannot campaign because it lacks entries that were already
+    /// released.
     #[error("this replica is too far behind to take part")]
     TooFarBehind,
 }
 
 impl Refused {
-    /// The code that a client gets where the refusal becomes its answer.
+    /// The SQLSTATE for reporting the refusal to a client.
     pub fn sqlstate(&self) -> SqlState {
         match self {
             Self::NotLeader { .. } | Self::NoGroup | Self::Stopped => sqlstate::CANNOT_CONNECT_NOW,

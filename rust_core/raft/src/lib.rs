@@ -1,21 +1,21 @@
-//! Many Raft groups of one node as one sans-IO machine.
+//! All Raft groups of one node, as one sans-IO state machine.
 //!
-//! `Machine` takes messages, verbs and the time, and hands out a `Ready`: records for the node's
-//! log, messages that may leave, ranges to apply, answers and events. It never does any of it.
-//! The algorithm is Raft (Ongaro, "Consensus: Bridging Theory and Practice", 2014) with pre-vote
-//! (9.6), check-quorum (6.2) and read-index rounds (6.4), with the semantics of etcd's library
-//! where the thesis leaves a choice. Leaders read without a round under leases that rest on promises
-//! between nodes (`support`). The rules R1-R14 in the comments are those of the design.
+//! `Machine` takes messages, commands and the time, and returns a `Ready`: records for the node's
+//! log, messages to send, ranges to apply, answers and events. The caller performs all I/O. The
+//! algorithm is Raft (Ongaro, "Consensus: Bridging Theory and Practice", 2014) with pre-vote (9.6),
+//! check-quorum (6.2) and read-index rounds (6.4), with the semantics of etcd's library where the
+//! thesis leaves a choice. Leaders read without a round under leases, which rest on promises
+//! between nodes (`support`).
 //!
-//! - Nothing leaves that relies on bytes not yet durable: a vote or append answer waits for the
-//!   log address of what it promises, and the own vote and own entries count only then (R1, R2).
-//! - Records come out in the order in which they must stand in the log: a term before its entries,
-//!   a commit index before the entries that it came with (R5).
-//! - A refusal changes nothing. What a peer can send wrong is dropped, or refused if it cannot be
-//!   true; what only we can do wrong is an assert.
-//! - Configuration is fixed per group, one to five voters.
+//! - No message relies on bytes that are not yet durable. Votes and append answers wait for the
+//!   sync of their records, and a replica's own vote and entries count only after it.
+//! - Records are returned in the order that they must have in the log: a term before its entries,
+//!   and a commit index before the entries that came with it.
+//! - A refusal changes no state. A peer's bad message is dropped or refused; only local bugs are
+//!   asserts.
+//! - Each group has a fixed configuration of one to five voters.
 //!
-//! It must not know what a command means, files, sockets, or any clock but the one it is given.
+//! This crate knows nothing of entry contents, files or sockets, and reads no clock.
 
 mod cause;
 mod entries;

@@ -1,14 +1,14 @@
-//! What machines say to each other.
+//! The messages between nodes.
 //!
-//! A `Message` belongs to one group and names the replicas at both ends, so that what was meant
-//! for an older replica is dropped (R9). A `Heartbeat` belongs to a pair of nodes and has a line
-//! for each group that has something to tell: thousands of idle groups cost one message, and no line.
+//! A `Message` belongs to one group and names the replicas at both ends, so that one meant for an
+//! older replica is dropped. A `Heartbeat` belongs to a pair of nodes and has a line for each group
+//! with an update, so thousands of idle groups cost one message without lines.
 
 use phantom_base::{GroupId, LogIndex, ReplicaId, Term, Timestamp};
 
 use crate::{Entry, Position, Promise, Room};
 
-/// One thing to tell a peer.
+/// Any message to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Parcel {
     /// About one group.
@@ -17,19 +17,19 @@ pub enum Parcel {
     Heartbeat(Heartbeat),
     /// Its answer.
     HeartbeatAnswer(HeartbeatAnswer),
-    /// "Count on me." For all groups that the sender leads or will lead.
+    /// A request for support, for all groups that the sender leads or will lead.
     SupportAsked(Promise),
-    /// What the sender has promised, or that it has withdrawn an epoch.
+    /// A promise of support, or the withdrawal of an epoch.
     SupportGiven(Promise),
 }
 
-/// The word of a replica that leads nothing, in `term` or before, and never will: nobody need help
-/// it any more who has passed what it served.
+/// A replica's statement that it will never again lead `term` or an earlier one. A promise to it
+/// ends once the promiser's clock has reached `served`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Parting {
-    /// 0 says that there is nothing to tell.
+    /// The term; 0 means no statement.
     pub term: Term,
-    /// No read by lease was above.
+    /// An upper bound of the timestamps of its lease reads.
     pub served: Timestamp,
 }
 
@@ -44,14 +44,14 @@ pub struct Message {
     pub to: ReplicaId,
     /// The sender's term; in a pre-vote and its grant, the term that is asked for.
     pub term: Term,
-    /// What it says.
+    /// The content.
     pub body: Body,
 }
 
-/// What a message says.
+/// The content of a group message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {
-    /// Would you vote for me in this term? Changes no state (R8).
+    /// Asks whether the receiver would vote for the sender in this term. Changes no state.
     PreVote {
         /// The end of the asker's log.
         last: Position,
@@ -60,22 +60,22 @@ pub enum Body {
     PreVoteAnswer {
         /// Yes or no.
         granted: bool,
-        /// Whoever waits for the answerer, as its leader, need not.
+        /// Releases a receiver that is still bound to the sender as its leader.
         parting: Parting,
     },
-    /// Vote for me in this term.
+    /// Requests a vote in this term.
     Vote {
         /// The end of the candidate's log.
         last: Position,
-        /// The word of a leader that left for this candidate.
+        /// The old leader's permit, if the candidate is its transfer target.
         permit: Parting,
     },
-    /// The answer; durable (R1).
+    /// The answer, sent once the term and vote are durable.
     VoteAnswer {
         /// Yes or no.
         granted: bool,
     },
-    /// Entries after `prev`; none of them is a question whether `prev` matches.
+    /// Entries after `prev`. Without entries, a probe for whether `prev` matches.
     Append {
         /// The entry before them.
         prev: Position,
@@ -88,14 +88,14 @@ pub enum Body {
     Accepted {
         /// The last equal index.
         matched: LogIndex,
-        /// In which epoch the sender has promised to help this leader alone; durable. 0 is none.
+        /// The epoch in which the sender has durably fortified this leader; 0 is none.
         epoch: u64,
     },
     /// The sender's log has no such `prev`.
     Rejected {
         /// The index that was asked for.
         prev: LogIndex,
-        /// Where the logs may meet at best.
+        /// The last position at which the logs may match.
         hint: Position,
     },
     /// The leader's commit index moved, as far as this follower has matched. Not answered.
@@ -105,27 +105,27 @@ pub enum Body {
     },
     /// The leader steps down: elect another.
     Farewell {
-        /// No read by lease was above.
+        /// An upper bound of the timestamps of its lease reads.
         served: Timestamp,
     },
-    /// The leader steps down for a member that misses nothing: that one stands at once.
+    /// The leader steps down in favour of a caught-up member, which campaigns at once.
     Handover {
-        /// Who should lead next.
+        /// The transfer target.
         heir: ReplicaId,
-        /// No read by lease was above.
+        /// An upper bound of the timestamps of its lease reads.
         served: Timestamp,
     },
-    /// The leader keeps nothing before `first`, and the receiver needs it.
+    /// The receiver needs entries before `first`, which the leader has released.
     TooFarBehind {
         /// The first entry that the leader keeps.
         first: LogIndex,
     },
-    /// Am I still your leader? A read-index round (R14).
+    /// A read-index round: asks the receiver to confirm the sender's leadership.
     Round {
         /// Never used before.
         context: u64,
     },
-    /// Yes.
+    /// Confirms a round.
     RoundAnswer {
         /// The round's context.
         context: u64,
@@ -135,7 +135,7 @@ pub enum Body {
         /// The follower's number for it, never used before.
         request: u64,
     },
-    /// The round that began after the question was confirmed.
+    /// Answers an `Ask`, once a lease or a round begun after it has confirmed leadership.
     Answer {
         /// The follower's number.
         request: u64,
@@ -156,15 +156,16 @@ impl Body {
     }
 }
 
-/// "I lead these": resets their election timers, moves their commit indexes.
+/// A heartbeat for all groups that the sender leads. It resets election timers and advances commit
+/// indexes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
     /// How often the sender has started.
     pub incarnation: u32,
-    /// The sum of all that the sender leads with a replica of the receiver (`machine/beats.rs`); without
-    /// one there is a line per group.
+    /// A hash of the groups that the sender leads with a replica on the receiver
+    /// (`machine/beats.rs`). Without it, every group has a line.
     pub led: Option<u64>,
-    /// Groups that have something to tell.
+    /// The groups that have an update.
     pub lines: Vec<Line>,
 }
 
@@ -188,10 +189,10 @@ pub struct Line {
 /// The answer to a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeartbeatAnswer {
-    /// What the answerer's disk has room for. Under its reserve it is sent entries only where a majority
-    /// cannot do without. Less than `Scarce` is not told, and `Short` only beside a sum.
+    /// The sender's free space level. Below its reserve it gets entries only if the quorum needs
+    /// it. `None` is sent as `Scarce`, and so is `Short` unless there is a sum.
     pub room: Room,
-    /// The sum of all that the answerer follows the other in, if it was told one.
+    /// A hash of the groups in which the sender follows the receiver, if the heartbeat had a sum.
     pub follows: Option<u64>,
     /// A line for each of the heartbeat's of which the answerer has a replica.
     pub lines: Vec<LineAnswer>,
@@ -217,8 +218,8 @@ pub struct LineAnswer {
     pub term: Term,
     /// What the answerer has applied.
     pub applied: LogIndex,
-    /// In which epoch it has promised to help this leader alone; durable. 0 is none.
+    /// The epoch in which the sender has durably fortified this leader; 0 is none.
     pub epoch: u64,
-    /// Up to where it knows that all members hold entries. Told in answers to sums alone.
+    /// The last index that the sender knows all members to hold. Sent only in answers to sums.
     pub all_have: LogIndex,
 }

@@ -1,31 +1,31 @@
-//! How far apart the nodes are: the durations that all timers follow.
+//! Network profiles, from which all timer durations follow.
 //!
-//! A support lasts six heartbeats or more, so that one that is late or lost costs no lease, and many
-//! round trips. Who lives among neighbours hears sooner that one of them is dead; who waits as short
-//! as that on a far network takes every delay for a death.
+//! A promise of support lasts at least six heartbeats and many round trips, so a late or lost
+//! heartbeat costs no lease. Short timers detect failures sooner on a LAN, but would mistake
+//! ordinary WAN delays for failures.
 //!
-//! All members need the same, or followers of a leader that beats slowly would take its pauses for
-//! silence. So nodes tell each other, and each takes the slowest that it was told: see
-//! `Machine::set_network`. No promise depends on it: those name their end.
+//! All members need the same profile, or followers would time out on a leader with slower
+//! heartbeats. So nodes exchange their profiles and each adopts the slowest: see
+//! `Machine::set_network`. Promises do not depend on the profile, because each states its own end.
 
 use phantom_base::Nanos;
 
 const MS: Nanos = 1_000_000;
 
-/// From the quickest to the slowest.
+/// A network profile, ordered from fastest to slowest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Network {
-    /// One place, machines of their own: round trips of up to 20 ms.
+    /// One site, dedicated machines: round trips of up to 20 ms.
     #[default]
     Lan,
-    /// One place, machines that also do other things.
+    /// One site, machines shared with other work.
     Shared,
-    /// Several places: round trips of up to 500 ms.
+    /// Several sites: round trips of up to 500 ms.
     Wan,
 }
 
 impl Network {
-    /// Every one.
+    /// All profiles.
     pub const ALL: [Self; 3] = [Self::Lan, Self::Shared, Self::Wan];
 
     /// Between two heartbeats to a peer.
@@ -37,8 +37,8 @@ impl Network {
         }
     }
 
-    /// For how long nodes are asked to count on another, which is also the shortest silence that ends
-    /// in an election; the longest is twice that.
+    /// The duration of requested support, which is also the shortest election timeout. The longest
+    /// is twice that.
     pub fn support_ns(self) -> Nanos {
         match self {
             Self::Lan => 1_000 * MS,
@@ -47,7 +47,7 @@ impl Network {
         }
     }
 
-    /// Its name, as settings and people have it.
+    /// The profile's name in settings.
     pub fn name(self) -> &'static str {
         match self {
             Self::Lan => "lan",
@@ -56,7 +56,7 @@ impl Network {
         }
     }
 
-    /// The one of that name.
+    /// The profile with that name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|network| network.name() == name)
     }

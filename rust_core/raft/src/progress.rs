@@ -1,4 +1,4 @@
-//! What a leader knows of one follower, and when it may send it more.
+//! A leader's view of one follower's progress, and flow control for its appends.
 //!
 //! A follower is *probed* until the point is found where the logs meet: one append at a time. From
 //! then on entries are *replicated*: sent without waiting for answers, within a window. A rejected
@@ -75,31 +75,31 @@ impl Window {
     }
 }
 
-/// A follower.
+/// The replication state of one follower.
 #[derive(Debug)]
 pub struct Progress {
     pub member: Member,
     /// Its log equals ours up to here, durably.
     pub matched: LogIndex,
-    /// What it is sent next.
+    /// The next index to send.
     pub next: LogIndex,
     pub state: State,
-    /// When it last said anything in this term.
+    /// When it was last heard in this term.
     pub heard_at: Nanos,
-    /// In which epoch it has promised to help this leader alone; 0 while it has not said.
+    /// The epoch in which it has fortified this leader; 0 until it reports one.
     pub epoch: u64,
     /// What it said that it has applied.
     pub applied: LogIndex,
     /// It knows that all members hold entries up to here.
     pub all_have: LogIndex,
-    /// What its disk has room for, as it said last in this term; unknown until it has.
+    /// The free space level that it last reported in this term.
     pub room: Option<Room>,
     /// The newest commit index that it was told, unless the message was lost.
     pub commit_told: LogIndex,
 }
 
 impl Progress {
-    /// Of a follower that nothing is known of but what it holds at least.
+    /// The progress of a follower that is only known to hold entries up to `matched`.
     pub fn new(member: Member, matched: LogIndex, next: LogIndex, now: Nanos) -> Self {
         assert!(matched < next, "{member:?} matches {matched}, and {next} comes next");
         Self {
@@ -121,7 +121,8 @@ impl Progress {
         self.room.is_some_and(|room| room < Room::Enough)
     }
 
-    /// Whether it has applied everything up to the end of the log, and has told all that it has to tell.
+    /// Whether it has applied the whole log, has no append in flight and has reported its free
+    /// space.
     pub fn misses_nothing(&self, last: LogIndex) -> bool {
         let is_in_step = matches!(&self.state, State::Replicate(window) if window.last().is_none());
         is_in_step && self.applied >= last && self.room.is_some()
@@ -155,7 +156,7 @@ impl Progress {
         }
     }
 
-    /// Records that the follower matches up to `matched`; whether that was news.
+    /// Records that the follower matches up to `matched`; returns whether that advanced it.
     pub fn accepted(&mut self, matched: LogIndex, now: Nanos) -> bool {
         let news = matched > self.matched;
         self.matched = self.matched.max(matched);
@@ -192,8 +193,8 @@ impl Progress {
         true
     }
 
-    /// Starts again from what is known to match: answers in flight may be lost. Who was too far
-    /// behind is told again, for that message may be lost too.
+    /// Restarts probing from the last match, since messages in flight may be lost. A follower that
+    /// is too far behind is notified again for the same reason.
     pub fn probe(&mut self) {
         if matches!(self.state, State::Replicate(_)) {
             self.next = self.matched.next();

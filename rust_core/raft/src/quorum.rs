@@ -1,4 +1,4 @@
-//! Counting: what a majority of a fixed set of voters has said.
+//! Majority arithmetic for a fixed set of voters.
 //!
 //! A majority of n is n / 2 + 1. Pure functions, so that every shape of quorum can be enumerated.
 

@@ -1,4 +1,4 @@
-//! What goes into the machine and comes out of it: members, durable state, limits, and `Ready`.
+//! The machine's inputs and outputs: members, durable state, limits and `Ready`.
 //!
 //! Plain values. Durations are nanoseconds of the caller's monotonic clock, sizes are bytes.
 
@@ -11,7 +11,7 @@ use crate::{Entry, Network, Parcel, Refused, SupportState};
 /// The caller's name for a proposal or a barrier; comes back in the answer.
 pub type Token = u64;
 
-/// Who this machine is.
+/// The identity of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The node; never 0.
@@ -23,7 +23,7 @@ pub struct Identity {
 /// One voting copy of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
-    /// Where it lives.
+    /// The replica's node.
     pub node: NodeId,
     /// Which copy it is; never reused within the group, never 0.
     pub replica: ReplicaId,
@@ -38,10 +38,10 @@ pub struct HardState {
     pub vote: ReplicaId,
     /// What it knew to be committed; may be behind, and ahead of the entries that survived.
     pub commit: LogIndex,
-    /// The leader that it followed in that term, or, with an epoch, that it has promised to help
-    /// alone, perhaps in an earlier one; replica 0 is nobody.
+    /// The leader that it followed in that term; with an epoch, the leader that it fortified,
+    /// perhaps in an earlier term. Replica 0 means none.
     pub lead: ReplicaId,
-    /// The epoch of that promise (R10); 0 is none.
+    /// The epoch in which `lead` is fortified; 0 is none.
     pub lead_epoch: u64,
 }
 
@@ -58,15 +58,15 @@ pub struct Restored {
     pub hard: HardState,
     /// The last entry whose effects are in durable tables: committed for certain.
     pub applied: LogIndex,
-    /// Whether members with full disks are spared its entries while others keep them. A group
-    /// without goes on everywhere, from the reserve: its entries must be few and small.
+    /// Whether members with full disks are skipped while others can store the entries. If false,
+    /// entries go to all members and use the reserve, so they must be few and small.
     pub spares_full: bool,
 }
 
-/// Durations and bounds. The defaults are those of the design's table of knobs.
+/// Timer durations and size limits.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Whose durations the next four are.
+    /// The profile that determines the next four durations.
     pub network: Network,
     /// Between two heartbeats to a peer.
     pub heartbeat_ns: Nanos,
@@ -75,11 +75,11 @@ pub struct Limits {
     pub election_min_ns: Nanos,
     /// Longest such silence.
     pub election_max_ns: Nanos,
-    /// For how long nodes are asked to count on this one: how long a lease lasts.
+    /// The duration of requested support, and so of a lease.
     pub support_ns: Nanos,
-    /// For how long the commit index waits for an entry to travel with; 0: it does not.
+    /// How long a new commit index waits for an append to carry it; 0 sends it at once.
     pub news_ns: Nanos,
-    /// How long logs take to be durable, by the median of the members; 0 while nobody has said.
+    /// The median log sync latency of the members; 0 until reported.
     pub sync_ns: Nanos,
     /// Entries in one append message, unless a single one is larger.
     pub append_bytes: usize,
@@ -103,8 +103,8 @@ pub struct Limits {
 const SYNCS_A_VOTE: u64 = 2;
 
 impl Limits {
-    /// How long a vote may take to count: who has voted lets nobody else stand meanwhile, and does not
-    /// stand itself. Silence is another matter, since no heartbeat waits for a sync.
+    /// How long a vote may take to become durable. Meanwhile the voter neither campaigns nor grants
+    /// pre-votes. The leader's timeout is not extended, since heartbeats do not wait for syncs.
     pub(crate) fn vote_ns(&self) -> Nanos {
         self.sync_ns.saturating_mul(SYNCS_A_VOTE)
     }
@@ -149,16 +149,17 @@ impl Default for Limits {
     }
 }
 
-/// How much room the node's disk has. What a term or a vote takes is always taken.
+/// The free space level of a node's disk. Terms and votes are logged at every level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Room {
-    /// Almost none: no entry of a group that spares full members is taken, nor acknowledged.
+    /// Almost full: entries of groups that spare full members are neither stored nor acknowledged.
     None,
-    /// What is left of the reserve is the node's own: nothing is proposed.
+    /// The rest of the reserve is kept for the node itself, and no proposal is accepted.
     Scarce,
-    /// Under the reserve: only what makes room is proposed, and another member should lead.
+    /// Below the reserve: only entries that free space are accepted, and another member should
+    /// lead.
     Short,
-    /// For all that comes.
+    /// Enough for all writes.
     #[default]
     Enough,
 }
@@ -202,7 +203,7 @@ pub enum Outcome {
     Committed,
     /// Another entry was committed at its index: it is lost for certain.
     Superseded,
-    /// Leadership went first; it may still be committed.
+    /// Leadership was lost first; the entry may still commit.
     Unknown,
 }
 
@@ -227,7 +228,7 @@ pub enum BarrierOutcome {
     Open {
         /// Applied here; at least the leader's commit index when the round began.
         applied: LogIndex,
-        /// The stamp of the round: reads up to it are covered (R14).
+        /// The round's timestamp: reads at or below it are covered.
         stamp: Timestamp,
         /// The term in which leadership was confirmed; compare before a row is read.
         term: Term,
@@ -258,7 +259,7 @@ pub enum LostWhy {
     Asked,
 }
 
-/// Something rare that whoever decides should hear of.
+/// An infrequent event for the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// These groups heard of no leader for their timeout; repeated while it stays so.
@@ -267,7 +268,7 @@ pub enum Event {
     BecameLeader {
         /// The group.
         gid: GroupId,
-        /// Its leadership's number.
+        /// The term.
         term: Term,
     },
     /// This node led the group and no longer does.
@@ -279,13 +280,13 @@ pub enum Event {
         /// Why it ended.
         why: LostWhy,
     },
-    /// This node counts on that one no more: it was promised to until then, and did not ask again.
+    /// This node withdrew its support from that node, which did not renew it in time.
     SupportWithdrawn(NodeId),
-    /// With that these groups have lost the leader that they followed; an election is due at once.
+    /// These groups lost their leader through a withdrawal of support; an election is due at once.
     LeaderLost(Vec<GroupId>),
-    /// Durations are those of another network from now on.
+    /// The machine adopted another network profile.
     NetworkChanged(Network),
-    /// The member lacks entries that nobody keeps any more, and stays out.
+    /// A member lacks entries that were already released, and cannot take part.
     MemberTooFarBehind {
         /// The group.
         gid: GroupId,

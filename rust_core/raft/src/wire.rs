@@ -6,14 +6,14 @@
 //! heartbeat  kind u8 | incarnation u32 [| sum u64]
 //!            | count u32 of (gid | from | to | term | commit | all_have)
 //! answer     kind u8 [| sum u64] | count u32 of (gid | from | to | term | applied [| epoch u64
-//!            [| all_have]]); its kind tells how much room the answerer has, and whether there
+//!            [| all_have]]); its kind gives the sender's free space level, and whether there
 //!            are epochs or, to a heartbeat with a sum, a sum, epochs and all_have
 //! support    kind u8 | epoch u64 | until u64
 //! ```
 //!
-//! Messages that promise something have kinds of their own; without they are written as before
-//! there were promises. Parcels stand one behind the other in a section of a frame. Wrong bytes are the peer's error,
-//! never a panic; counts are believed only as far as bytes follow.
+//! Messages with promise fields have their own kinds; without those fields they keep the older
+//! encoding. Parcels are concatenated in a section of a frame. Malformed bytes cause an error,
+//! never a panic, and counts are trusted only as far as bytes follow.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use phantom_base::{GroupId, LogIndex, ReplicaId, Term, Timestamp};
 use crate::{Body, Entry, Heartbeat, HeartbeatAnswer, Line, LineAnswer, Message, Parcel, Parting};
 use crate::{Position, Promise, Room};
 
-/// Bytes of a peer that are no parcel.
+/// The reason why a peer's bytes do not decode as a parcel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedParcel {
     /// They end too early.
@@ -35,7 +35,7 @@ pub enum MalformedParcel {
     /// A flag that is neither 0 nor 1.
     #[error("{0} is no yes or no")]
     BadFlag(u8),
-    /// Entries whose terms fall, or rise above that of who sends them.
+    /// Entries whose terms decrease, or exceed the sender's term.
     #[error("entries out of order")]
     BadEntries,
     /// An index that no log reaches.
@@ -65,10 +65,11 @@ const PERMITTED_VOTE: u8 = 17;
 const PROMISING_ACCEPTED: u8 = 18;
 const PARTING_FAREWELL: u8 = 19;
 
-/// No parting at all.
+/// The absence of a step-down statement.
 const NONE: Parting = Parting { term: Term(0), served: Timestamp::MIN };
 
-/// Whether an encoded parcel is the word of a leader that goes, on which no promise rests.
+/// Whether an encoded parcel announces a step-down or leadership transfer, on which no promise
+/// depends.
 pub fn is_parting(encoded: &[u8]) -> bool {
     encoded.first().is_some_and(|kind| [FAREWELL, HANDOVER, PARTING_FAREWELL].contains(kind))
 }
@@ -270,7 +271,7 @@ fn put_route(out: &mut Vec<u8>, gid: GroupId, from: ReplicaId, to: ReplicaId, te
     put_u64(out, term.0);
 }
 
-/// Reads one parcel; the reader stands behind it then.
+/// Reads one parcel and advances the reader past it.
 pub fn decode_parcel(reader: &mut Reader<'_>) -> Result<Parcel, MalformedParcel> {
     let kind = reader.u8()?;
     match kind {
@@ -376,14 +377,14 @@ fn flag(reader: &mut Reader<'_>) -> Result<bool, MalformedParcel> {
 }
 
 fn index(reader: &mut Reader<'_>) -> Result<LogIndex, MalformedParcel> {
-    // Far below 2^64, so that an index can be counted on without a thought of overflow.
+    // Far below 2^64, so that incrementing an index cannot overflow.
     const INDEX_MAX: u64 = 1 << 62;
     let index = reader.u64()?;
     if index > INDEX_MAX { Err(MalformedParcel::BadIndex(index)) } else { Ok(LogIndex(index)) }
 }
 
 fn term(reader: &mut Reader<'_>) -> Result<Term, MalformedParcel> {
-    // As an index: whoever takes a term from a peer may have to count on from it.
+    // As for indexes: a term adopted from a peer must be safe to increment.
     const TERM_MAX: u64 = 1 << 62;
     let term = reader.u64()?;
     if term > TERM_MAX { Err(MalformedParcel::BadTerm(term)) } else { Ok(Term(term)) }

@@ -1,12 +1,13 @@
 //! Read barriers by read-index rounds (Raft thesis 6.4).
 //!
-//! A leader that knows its commit index to be the newest (an entry of its own term is committed)
-//! asks all members "am I still your leader?" under a context never used before (R14; reuse once
-//! gave stale reads for years: etcd#20418). A majority of yeses proves that no newer leader had
-//! committed anything when the round began. All barriers that wait share a round, and a later
-//! round's yes counts for the earlier ones. A follower asks its leader to do that, without data,
-//! and opens when it has applied what the leader had committed. A leader that has a lease asks
-//! nobody (`lease`).
+//! Once an entry of its own term is committed, a leader knows that its commit index is the
+//! newest. It then asks all members to confirm its leadership, under a context that was never
+//! used before (reuse caused stale reads in etcd#20418). Confirmation by a majority proves that
+//! no newer leader had committed anything when the round began. All waiting barriers share a
+//! round, and a confirmation also counts for earlier rounds.
+//!
+//! A follower asks its leader for a round, and opens the barrier once it has applied the
+//! leader's commit index. A leader with a lease needs no round (`lease`).
 
 use std::collections::VecDeque;
 
@@ -16,14 +17,14 @@ use super::{Context, Group};
 use crate::quorum::majority;
 use crate::{BarrierAnswer, BarrierOutcome, Body, Refused, Token};
 
-/// Who waits for a round.
+/// A requester that waits for a round.
 #[derive(Clone, Copy, Debug)]
 enum Waiter {
     Own(Token),
     Follower { replica: ReplicaId, request: u64 },
 }
 
-/// A question that is under way. Its term is the group's: a new term fails it.
+/// A round in flight. It belongs to the group's current term and fails when the term changes.
 #[derive(Debug)]
 struct Round {
     context: u64,
@@ -34,7 +35,7 @@ struct Round {
     yes: Set<ReplicaId>,
 }
 
-/// A follower's question to its leader.
+/// A follower's read-index request to its leader.
 #[derive(Debug)]
 struct Ask {
     request: u64,
@@ -82,12 +83,13 @@ impl Group {
         Ok(())
     }
 
-    /// Whether somebody waits for a round to begin.
+    /// Whether any barrier waits for a round to begin.
     pub fn wants_round(&self) -> bool {
         !self.barriers.waiting.is_empty()
     }
 
-    /// Begins one round, or asks the leader once, for all that wait. `stamp` is the clock's now.
+    /// Starts one round, or sends one request to the leader, for all waiting barriers. `stamp`
+    /// is the current time.
     pub fn begin_round(&mut self, stamp: Timestamp, cx: &mut Context<'_>) {
         if self.barriers.waiting.is_empty() {
             return;
@@ -126,7 +128,7 @@ impl Group {
         }
     }
 
-    /// The bug that the mutation gate brings back: a read that asks nobody.
+    /// A deliberate bug for mutation tests: confirms reads without a quorum.
     fn skip_round(&mut self, stamp: Timestamp, cx: &mut Context<'_>) {
         for waiter in std::mem::take(&mut self.barriers.waiting) {
             self.confirm(waiter, self.applied, stamp, cx);
@@ -137,7 +139,7 @@ impl Group {
         if !self.is_leader() {
             return;
         }
-        // Whoever says yes to a later question would have said so to the earlier ones.
+        // Confirming a later round implies confirming the earlier ones.
         for round in self.barriers.rounds.iter_mut().filter(|round| round.context <= context) {
             round.yes.insert(from);
         }
@@ -202,7 +204,7 @@ impl Group {
         self.open_barriers(cx);
     }
 
-    /// Answers what is confirmed and applied.
+    /// Opens the confirmed barriers whose index is applied.
     pub(super) fn open_barriers(&mut self, cx: &mut Context<'_>) {
         let (gid, applied) = (self.gid, self.applied);
         for opening in self.barriers.openings.extract_if(.., |o| o.index <= applied) {
@@ -213,7 +215,7 @@ impl Group {
         }
     }
 
-    /// Refuses all that is not confirmed: the leadership that it relied on has changed.
+    /// Refuses all unconfirmed barriers, because the leadership that they relied on has changed.
     pub(super) fn fail_barriers(&mut self, refused: Refused, cx: &mut Context<'_>) {
         let barriers = &mut self.barriers;
         let waiting = std::mem::take(&mut barriers.waiting);
@@ -230,7 +232,7 @@ impl Group {
         }
     }
 
-    /// Refuses what was confirmed too: nothing will be applied any more.
+    /// Refuses confirmed barriers too, because nothing more will be applied.
     pub(super) fn stop_barriers(&mut self, cx: &mut Context<'_>) {
         self.fail_barriers(Refused::Stopped, cx);
         for Opening { token, .. } in std::mem::take(&mut self.barriers.openings) {
@@ -241,8 +243,8 @@ impl Group {
         assert_eq!(self.barriers.tokens, 0, "{}: every barrier is answered once", self.gid);
     }
 
-    /// The newest round is asked again with each heartbeat: its messages may be lost. Same
-    /// round, same context; a yes to it was said after it began, whenever it is said.
+    /// Resends the newest round with each heartbeat, in case messages were lost. Keeping the
+    /// context is safe: any confirmation of it was sent after the round began.
     pub(super) fn repeat_round(&mut self, cx: &mut Context<'_>) {
         let Some(round) = self.barriers.rounds.back() else { return };
         for member in self.others().filter(|member| !round.yes.contains(&member.replica)) {
@@ -250,7 +252,7 @@ impl Group {
         }
     }
 
-    /// A question without an answer is repeated; its leader may have lost it.
+    /// Resends unanswered read-index requests, which may have been lost.
     pub(super) fn repeat_asks(&mut self, cx: &mut Context<'_>) {
         let (Some(leader), now) = (self.leader, cx.now) else { return };
         let patience = cx.limits.heartbeat_ns * 2;

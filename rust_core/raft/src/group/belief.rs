@@ -1,9 +1,9 @@
-//! What of a peer's words cannot be true, as far as this replica knows better.
+//! Validation of incoming Raft messages against local state.
 //!
-//! A node answers for itself with asserts, and for nobody else: a peer with a bug, or one that has
-//! lost what it told, must not end the nodes that it speaks to. So what `step` would have to assert
-//! of a message is looked at here, before the message changes anything. Whoever is contradicted
-//! loses its link and is named in the log. Lies that fit what is known here are not found.
+//! Asserts are for this node's own bugs. A peer that has a bug or has lost durable state must not
+//! crash the nodes that it talks to. So every condition that `step` asserts about a message is
+//! checked here first, before any state changes. The sender of an invalid message is disconnected
+//! and logged. A false message that is consistent with local state is not detected.
 
 use phantom_base::{LogIndex, ReplicaId, Term};
 
@@ -11,7 +11,8 @@ use super::Group;
 use crate::{Body, Contradiction, Line};
 
 impl Group {
-    /// Why a member's message cannot be true. Of an older term nothing is believed anyway.
+    /// Validates a member's message. Messages of older terms pass, because their content is
+    /// ignored.
     pub(super) fn doubt(
         &self,
         from: ReplicaId,
@@ -26,7 +27,8 @@ impl Group {
                 self.doubt_leader(from, term)?;
                 self.doubt_held(from, term, *index)
             }
-            // Only a leader reads it, and its own log is what the others hold of it.
+            // Only a leader uses this message, and no follower can match more than the leader's
+            // log.
             Body::Accepted { matched, .. } if self.is_leader() && term == self.term => {
                 self.doubt_held(from, term, *matched)
             }
@@ -34,7 +36,7 @@ impl Group {
         }
     }
 
-    /// The same for a line of a heartbeat.
+    /// Validates a line of a heartbeat.
     pub(super) fn doubt_line(&self, line: &Line) -> Result<(), Contradiction> {
         self.doubt_leader(line.from, line.term)?;
         self.doubt_held(line.from, line.term, line.commit)
@@ -50,7 +52,7 @@ impl Group {
         }
     }
 
-    /// Nobody counts entries that are not there.
+    /// A message must not refer to entries beyond the end of the log.
     fn doubt_held(
         &self,
         from: ReplicaId,

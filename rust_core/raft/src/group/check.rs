@@ -1,4 +1,4 @@
-//! What must be true of a replica between any two calls.
+//! The invariants of a replica, which hold between any two calls.
 
 use phantom_base::LogIndex;
 
@@ -6,7 +6,7 @@ use super::{Group, Role};
 use crate::progress::State;
 
 impl Group {
-    /// Broken invariants, in words; empty while all is well.
+    /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
         let mut broken = Vec::new();
         let mut must = |holds: bool, rule: &str| {

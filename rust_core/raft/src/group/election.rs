@@ -1,8 +1,9 @@
 //! Campaigns, votes and timers (Raft thesis 3.4, 9.6).
 //!
-//! A timer that runs out only *reports* that an election is due; whoever decides calls `campaign`.
-//! The own vote, like any other, counts when it is durable (R2), and nobody leads without it: a
-//! leader that forgot its term in a crash could lead the same term twice.
+//! An expired timer only *reports* that an election is due; the caller decides whether to
+//! `campaign`. A candidate's own vote, like any other, counts only once it is durable, and is
+//! required to win: a leader that lost its term in a crash could otherwise lead the same term
+//! twice.
 
 use phantom_base::{LogIndex, ReplicaId, Term, mark};
 
@@ -12,8 +13,9 @@ use crate::quorum::majority;
 use crate::{Body, ElectionCause, Event, LostWhy, Parting, Position, Refused};
 
 impl Group {
-    /// Begins an election; with `prevote` the term rises only if a majority would vote for us. It is
-    /// counted under its `cause`, or under what this replica knows of it.
+    /// Starts an election. With `prevote` the term rises only if a majority would vote for this
+    /// replica. The election is counted under `cause`, or else under the cause that the replica
+    /// recorded.
     pub fn campaign(
         &mut self,
         prevote: bool,
@@ -96,20 +98,21 @@ impl Group {
         self.is_leader() || (self.leader.is_some() && self.heard_at.is_some_and(heard))
     }
 
-    /// Whether a candidate's call for `term` is as if it had never come (R10).
+    /// Whether to ignore a vote request for `term`, because this replica supports or hears another
+    /// leader.
     pub(super) fn ignores(&self, candidate: ReplicaId, term: Term, cx: &Context<'_>) -> bool {
         let is_bound = self.bound_to(cx).is_some_and(|leader| leader != candidate);
         is_bound || (term > self.term && self.hears_leader(cx))
     }
 
-    /// A vote has been given and is not durable yet: silence is normal until it can be.
+    /// Extends the election timer after a vote, to allow time for the vote to become durable.
     fn voted(&mut self, cx: &mut Context<'_>) {
         self.voted_at = Some(cx.now);
         self.reset_deadline(cx);
         self.deadline += cx.limits.vote_ns();
     }
 
-    /// Whether the vote that it gave may still be on its way into a log: another campaign would end an
+    /// Whether this replica's vote may still be syncing. Another campaign would then disrupt an
     /// election that is about to succeed.
     fn awaits_candidate(&self, cx: &Context<'_>) -> bool {
         let lasts = |at| cx.now.saturating_sub(at) < cx.limits.vote_ns();
@@ -120,7 +123,7 @@ impl Group {
         candidate >= self.log.last_position()
     }
 
-    /// A pre-vote changes no state, whatever the answer (R8).
+    /// Answers a pre-vote. Neither answer changes any state.
     pub(super) fn on_pre_vote(
         &mut self,
         from: ReplicaId,
@@ -201,7 +204,8 @@ impl Group {
             if why == LostWhy::NewerTerm {
                 self.free_the_fortified(led, cx);
             }
-            // Their fate may still be seen here; after a while it is called unknown.
+            // Pending proposals may still be resolved here; after this deadline their outcome is
+            // unknown.
             self.proposals_until = cx.now + cx.limits.election_max_ns;
             cx.out.events.push(Event::LostLeadership { gid: self.gid, term: self.term, why });
         }
@@ -218,7 +222,7 @@ impl Group {
         self.reset_deadline(cx);
     }
 
-    /// The leader of this term spoke.
+    /// Handles a message from the leader of this term.
     pub(super) fn follow(&mut self, leader: ReplicaId, cx: &mut Context<'_>) {
         assert!(
             !self.is_leader() && self.leader.is_none_or(|known| known == leader),
@@ -235,14 +239,14 @@ impl Group {
         self.fortify(leader, cx);
     }
 
-    /// Counts on the leader of this term no more; nobody else would answer what it was asked.
+    /// Forgets the leader of this term, and fails the barriers that only it could have confirmed.
     pub(super) fn leave_leader(&mut self, cx: &mut Context<'_>) {
         if self.leader.take().is_some() {
             self.fail_barriers(self.not_leader(), cx);
         }
     }
 
-    /// Whether silence has lasted; reports again after another timeout.
+    /// Whether the election timer has expired; if so, restarts it.
     pub(super) fn election_due(&mut self, cx: &mut Context<'_>) -> bool {
         if cx.now < self.deadline {
             return false;
@@ -272,7 +276,7 @@ impl Group {
         let served = cx.support.hlc();
         self.broadcast(self.term, &Body::Farewell { served }, cx);
         self.become_follower(self.term, None, why, cx);
-        // Behind the others, who should get their chance.
+        // Wait the longest timeout, so that another member campaigns first.
         self.deadline = cx.now + cx.limits.election_max_ns;
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What a leader says to a follower: entries, commit indexes, heartbeat lines (thesis 3.5).
+//! The follower's handling of appends, commit indexes and heartbeat lines (Raft thesis 3.5).
 
 use phantom_base::{LogIndex, ReplicaId, mark};
 
@@ -16,7 +16,7 @@ impl Group {
         cx: &mut Context<'_>,
     ) {
         if prev.index < self.commit {
-            // An old append: all that it can say is settled.
+            // A stale append: it starts below the commit index.
             mark!("append_below_commit");
             let epoch = self.told_epoch(from, true, cx);
             return self.answer(from, Body::Accepted { matched: self.commit, epoch }, cx);
@@ -29,7 +29,7 @@ impl Group {
         let matched = entries.last().map_or(prev.index, |entry| entry.index);
         let is_new = |e: &Entry| self.log.term_at(e.index) != Some(e.term);
         if cx.room == Room::None && self.spares_full && entries.iter().any(is_new) {
-            // Silence, as if it had never come: what is not kept is not acknowledged.
+            // Send no reply: entries that are not stored must not be acknowledged.
             mark!("entries_not_taken_for_want_of_room");
             return;
         }
@@ -44,7 +44,7 @@ impl Group {
         self.answer(from, Body::Accepted { matched, epoch }, cx);
     }
 
-    /// Logs entries, the commit index that came with them first (R5).
+    /// Logs entries, preceded in the log by the commit index that came with them.
     pub(super) fn append(&mut self, entries: &[Entry], commit: LogIndex, cx: &mut Context<'_>) {
         let (Some(head), Some(tail)) = (entries.first(), entries.last()) else { return };
         assert!(head.index > self.commit, "{}: truncates committed {}", self.gid, head.index);
@@ -54,8 +54,8 @@ impl Group {
             mark!("entries_cut");
             self.cut_in = cx.out.batch;
         }
-        // What stands now at and after `head` is not what was committed there: a crash between
-        // the two records must not leave it under the new commit index.
+        // The entries now at and after `head` are not the committed ones. A crash between the two
+        // records must not leave them below the new commit index.
         let before = if cuts { commit.min(head.index.previous()) } else { commit };
         if before > self.commit_saved {
             self.save(before, cx);
@@ -66,7 +66,7 @@ impl Group {
         cx.out.hold(self.needs, Act::Durable { gid: self.gid, upto: tail.position() });
     }
 
-    /// The leader says that this much of what we hold is committed.
+    /// Advances the commit index to the one that the leader reported.
     pub(super) fn learn_commit(&mut self, commit: LogIndex) {
         assert!(
             commit <= self.log.last(),
@@ -77,20 +77,20 @@ impl Group {
         self.commit = self.commit.max(commit);
     }
 
-    /// Whether it follows that node.
+    /// Whether this replica follows a leader on that node.
     pub fn follows(&self, node: phantom_base::NodeId) -> bool {
         !self.is_leader() && self.leader.is_some() && self.leader_node() == node
     }
 
-    /// The leader's node said that it leads.
+    /// Records contact with the leader and restarts the election timer.
     pub fn hear_leader(&mut self, cx: &mut Context<'_>) {
         self.heard_at = Some(cx.now);
         self.hastened = None;
         self.reset_deadline(cx);
     }
 
-    /// A line of a heartbeat; the answer, unless the line is for somebody else. One that cannot be
-    /// true is refused and has changed nothing.
+    /// Handles a heartbeat line and returns its answer, or `None` if it is for another replica. An
+    /// invalid line is refused and changes no state.
     pub fn on_line(
         &mut self,
         from: phantom_base::NodeId,

@@ -1,11 +1,13 @@
-//! Handing leadership over while it works (Raft thesis 3.10).
+//! Leadership transfer (Raft thesis 3.10).
 //!
-//! A leader that is *leaving* proposes nothing more. What is in flight is answered, a member that
-//! misses nothing then becomes the *heir*: it is told to stand at once, and the others not to count
-//! on the old leader, whose vote the heir gets too. So the group is without a leader for the time of
-//! one vote. Whoever hears the heir's call first needs no word of the old leader: it carries that
-//! leader's *permit*, the same word. The old leader leads its term no more, so it reads nothing by
-//! lease in it either (R13). Where no heir catches up within an election timeout the leader stays.
+//! A leader that is *leaving* accepts no more proposals. Once those in flight are answered and a
+//! member has caught up, that member becomes the transfer target. The leader steps down, the target
+//! campaigns at once, and the other members are released from supporting the old leader, which also
+//! votes for the target. The group is thus leaderless for one round of voting.
+//!
+//! The target's vote request carries the old leader's release as a *permit*, for members that
+//! receive the request first. The old leader never serves a lease read in its term again. If no
+//! target catches up within an election timeout, the leader stays.
 
 use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 
@@ -14,10 +16,10 @@ use crate::progress::{Progress, State};
 use crate::{Body, ElectionCause, LostWhy, Parting, Refused};
 
 impl Group {
-    /// Leaves leadership to another member as soon as that misses nothing: to `heir`, or for `NONE` to any.
+    /// Starts a leadership transfer to `heir`, or to any member if that is `NONE`.
     ///
     /// # Errors
-    /// Refused unless this replica leads, and if no member is there to lead in its place.
+    /// Refused if this replica does not lead, or if there is no eligible target.
     pub fn leave(&mut self, heir: NodeId, cx: &mut Context<'_>) -> Result<(), Refused> {
         if !self.is_leader() {
             return Err(self.not_leader());
@@ -39,12 +41,12 @@ impl Group {
         self.roomy(cx).filter(move |f| wanted == NodeId::NONE || wanted == f.member.node)
     }
 
-    /// Whether proposals are refused since leadership is about to go.
+    /// Whether a leadership transfer is pending, so that proposals are refused.
     pub(super) fn is_leaving(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.leaving_since.is_some())
     }
 
-    /// Goes, if an heir misses nothing by now.
+    /// Transfers leadership once the target has caught up.
     pub fn go_if_ready(&mut self, cx: &mut Context<'_>) {
         if !self.is_leaving() || !self.may_hand_over(cx) {
             return;
@@ -62,11 +64,11 @@ impl Group {
             return;
         }
         self.become_follower(self.term, None, LostWhy::Asked, cx);
-        // Behind the heir, which should get its chance.
+        // Wait the longest timeout, so that the target campaigns first.
         self.deadline = cx.now + cx.limits.election_max_ns;
     }
 
-    /// Time has passed: a leader that no heir has caught up with goes on.
+    /// Abandons a transfer whose target has not caught up within an election timeout.
     pub(super) fn stay_without_heir(&mut self, cx: &Context<'_>) {
         let patience = cx.limits.election_min_ns;
         if let Role::Leader(leader) = &mut self.role
@@ -77,7 +79,7 @@ impl Group {
         }
     }
 
-    /// The leader of this term has gone and names who should lead next.
+    /// Handles the leader's announcement that it stepped down in favour of `heir`.
     pub(super) fn on_handover(
         &mut self,
         from: ReplicaId,
@@ -91,7 +93,7 @@ impl Group {
         self.leave_leader(cx);
         self.heard_at = None;
         self.reset_deadline(cx);
-        // An heir whose clock is behind what was served waits for its timer.
+        // A target whose clock is behind `served` waits for its election timer.
         let may_stand = !self.too_far_behind && self.bound_to(cx).is_none();
         if heir == self.me.replica && may_stand {
             self.permit = Parting { term: self.term, served };
@@ -100,7 +102,7 @@ impl Group {
         }
     }
 
-    /// An heir shows the word of the leader that left for it.
+    /// Handles the old leader's permit in a transfer target's vote request.
     pub(super) fn on_permit(&mut self, permit: Parting, cx: &mut Context<'_>) {
         if permit.term == Term(0) || permit.term != self.term || self.is_leader() {
             return;

@@ -12,10 +12,10 @@ use crate::{
     Body, Entries, Entry, Event, Line, LineAnswer, LostWhy, Position, Refused, Room, Token,
 };
 
-/// What only a leader knows.
+/// State that only a leader has.
 #[derive(Debug)]
 pub struct Leader {
-    /// The first entry of this term; commit by counting begins here (R4).
+    /// The first entry of this term. Only entries from here on commit by counting replicas.
     pub(super) term_start: LogIndex,
     pub(super) followers: Vec<Progress>,
     /// Entries of this leadership that are not committed, with their sizes.
@@ -23,13 +23,13 @@ pub struct Leader {
     uncommitted_bytes: usize,
     /// Followers may have to be sent something.
     unsent: bool,
-    /// When followers are told how far it has committed, if no entry has told them until then.
+    /// When to send the commit index alone, unless an append carries it first.
     news_at: Option<Nanos>,
-    /// Since when it proposes nothing, to hand over.
+    /// When the pending leadership transfer began.
     pub(super) leaving_since: Option<Nanos>,
-    /// To whom; `NONE` is whoever misses nothing first.
+    /// The transfer target; `NONE` means the first member to catch up.
     pub(super) heir: NodeId,
-    /// Up to when a majority supports it, as far as was known (R12).
+    /// The latest known end of a majority's support. It never decreases.
     pub(super) expiry: Timestamp,
 }
 
@@ -47,8 +47,8 @@ impl Group {
     pub(super) fn become_leader(&mut self, cx: &mut Context<'_>) {
         assert_eq!(self.vote, Some(self.me.replica), "{}: a leader voted for itself", self.gid);
         let next = self.log.last().next();
-        // What all have, each of them has: an old no of one does not send the search below it, where
-        // entries are gone.
+        // Every member has the entries up to `all_have`, so a stale rejection must not move the
+        // probe below it, where entries may be released.
         let all_have = self.all_have();
         let progress = |member| Progress::new(member, all_have, next, cx.now);
         let followers = self.others().map(progress).collect();
@@ -82,7 +82,7 @@ impl Group {
         index
     }
 
-    /// Appends an entry; `token` comes back with its fate. A refusal has changed nothing.
+    /// Appends an entry; `token` is returned with its outcome. A refusal changes no state.
     pub fn propose(
         &mut self,
         data: Arc<[u8]>,
@@ -154,8 +154,8 @@ impl Group {
         }
     }
 
-    /// Entries count once they are durable on a majority, this replica among the counted only
-    /// with what it has synced (R2); older terms commit only along with one of ours (R4).
+    /// Commits the entries that are durable on a majority; the leader's own log counts only as far
+    /// as it is synced. Entries of older terms commit only along with one of this term.
     pub(super) fn advance_commit(&mut self, cx: &mut Context<'_>) {
         let durable = self.log.durable();
         let Role::Leader(leader) = &mut self.role else { return };
@@ -175,8 +175,8 @@ impl Group {
         }
     }
 
-    /// Whether an entry of the own term is committed: from then on the commit index is known to
-    /// be the newest (R11, R14).
+    /// Whether an entry of this term is committed. Only then is the commit index known to be the
+    /// newest, which lease reads and read-index rounds require.
     pub(super) fn has_committed_own(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if self.commit >= leader.term_start)
     }
@@ -189,7 +189,7 @@ impl Group {
         }
     }
 
-    /// A follower waits for the commit index.
+    /// Makes the commit index due at once, because a follower's read waits for it.
     pub(super) fn tell_now(&mut self, now: Nanos) {
         if let Role::Leader(leader) = &mut self.role {
             leader.news_at = Some(now);
@@ -275,8 +275,8 @@ impl Group {
         !probing
     }
 
-    /// This group's line for each peer's heartbeat, and whether one of the two has something to tell
-    /// the other.
+    /// This group's heartbeat line for each peer, and whether the line is needed because either
+    /// side has an update for the other.
     pub fn lines(&self, cx: &Context<'_>) -> Vec<(NodeId, Line, bool)> {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
         let (all_have, last) = (self.all_have(), self.log.last());
@@ -298,7 +298,7 @@ impl Group {
         leader.followers.iter().map(|f| (f.member.node, line(f), !knows_all(f))).collect()
     }
 
-    /// A line of a heartbeat's answer.
+    /// Handles a line of a heartbeat's answer.
     pub fn on_line_answer(
         &mut self,
         from: NodeId,
@@ -328,8 +328,8 @@ impl Group {
         leader.unsent = true;
     }
 
-    /// The node of a follower has heard of all that is led here with its replicas; whether what it says
-    /// of its disk is news.
+    /// Records contact with a follower whose node confirmed the heartbeat's sum. Returns whether
+    /// its free space level changed.
     pub fn hear_follower(&mut self, now: Nanos, node: NodeId, room: Room) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let mut followers = leader.followers.iter_mut();
@@ -340,7 +340,7 @@ impl Group {
         is_news
     }
 
-    /// A link to `node` is new: what was on the old one may be lost.
+    /// Probes the follower on a reconnected `node`, since messages on the old link may be lost.
     pub fn on_connected(&mut self, node: NodeId) {
         if let Role::Leader(leader) = &mut self.role {
             leader.followers.iter_mut().filter(|f| f.member.node == node).for_each(Progress::probe);
@@ -348,7 +348,8 @@ impl Group {
         }
     }
 
-    /// Steps down without contact to a quorum, so that clients are not held by who cannot serve.
+    /// Steps down without contact to a quorum, so that clients do not wait on a leader that cannot
+    /// serve.
     pub(super) fn tick_leader(&mut self, cx: &mut Context<'_>) {
         self.update_all_have();
         let Role::Leader(leader) = &mut self.role else { return };

@@ -1,19 +1,19 @@
-//! Leases: whom this replica has promised to help alone, and until when a leader may read without
-//! asking anybody.
+//! Leader leases, which let a leader serve reads without a read-index round.
 //!
-//! A follower *fortifies* its leader: it remembers, durably, in which epoch its node supports the
-//! leader's. While that promise holds it votes for nobody else (R10), whatever term it is in: not
-//! before its own clock has passed what was promised and the epoch is withdrawn, or the leader has
-//! said that it leads no more. So the time up to which a majority of fortified members supports the
-//! leader, the *quorum-supported expiry* (QSE), is a lease:
+//! A follower *fortifies* its leader: it durably records the epoch in which its node supports the
+//! leader's node. While that promise holds, it votes for no other candidate in any term. The
+//! promise ends when the follower's clock has passed it and the epoch is withdrawn, or when the
+//! leader announces that it stepped down. So the time until which a majority of fortified members
+//! supports the leader, the *quorum-supported expiry* (QSE), is a lease:
 //!
-//! - A later leader was elected by a majority, which shares a member with those supporters. That one
-//!   voted when its clock had passed the expiry, and its vote carried that clock: every stamp of the
-//!   later leader lies above every read of the earlier one, however far clocks are apart.
-//! - Only the order in real time leans on how far they are apart, hence `uncertainty` in R11.
-//! - Who hears a leader of a newer term need not keep its promise to an older one: that leader's
-//!   majority has passed it.
-//! - The leader of a lease that has run out leads on while a majority hears it; it reads by rounds.
+//! - The majority that elects a later leader includes one of those supporters. That member voted
+//!   after its clock had passed the expiry, and its vote carried that clock. So every timestamp of
+//!   the later leader is above every read of the earlier one, whatever the clock skew.
+//! - Only real-time order depends on the skew. Hence a lease read requires that its timestamp plus
+//!   the clock uncertainty is below the QSE.
+//! - A member that hears a leader of a newer term may drop its promise to an older one, because the
+//!   new leader's majority has passed that promise.
+//! - A leader whose lease has expired keeps leading while a majority answers, and reads by rounds.
 
 use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 
@@ -22,44 +22,45 @@ use super::{Context, Group, Role};
 use crate::machine::Batch;
 use crate::{BarrierOutcome, Body, ElectionCause, Parting, quorum};
 
-/// Silence of so many heartbeats makes a lapsed promise the end of a leader.
+/// A lapsed promise triggers an election only if the leader was also silent for this many
+/// heartbeats.
 const BEATS: u64 = 3;
 const VOTERS_MAX: usize = 5;
 
-/// A follower's promise to help its leader alone.
+/// A follower's promise to vote for no candidate but its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fortified {
     pub leader: ReplicaId,
-    /// Of the leader's node, towards this one.
+    /// The epoch in which this node supports the leader's node.
     pub epoch: u64,
-    /// In which it was promised; after a restart perhaps later than that, never earlier.
+    /// The term of the promise; after a restart possibly a later one, never an earlier one.
     term: Term,
-    /// It holds no longer than until this time: the leader leads no more.
+    /// Set once the leader has stepped down: the promise ends at this time at the latest.
     released: Option<Timestamp>,
     /// The batch of its record.
     needs: Batch,
 }
 
 impl Group {
-    /// What the log says that was promised in a former life.
+    /// Restores the promise that the log recorded before a restart.
     pub(super) fn restored_promise(&self, leader: ReplicaId, epoch: u64) -> Option<Fortified> {
         let is_promise = epoch > 0 && leader != self.me.replica;
         let (term, released, needs) = (self.term, None, Batch(0));
         is_promise.then_some(Fortified { leader, epoch, term, released, needs })
     }
 
-    /// The node that this replica has promised something, and the epoch.
+    /// The node and epoch of this replica's promise.
     pub fn promised(&self) -> Option<(NodeId, u64)> {
         let fortified = self.fortified.as_ref()?;
         Some((self.member_of(fortified.leader)?.node, fortified.epoch))
     }
 
-    /// The leader of this term, if it was promised something.
+    /// The leader that this replica has fortified in the current term.
     pub(super) fn fortified_in_this_term(&self) -> Option<ReplicaId> {
         self.fortified.filter(|it| it.term == self.term).map(|it| it.leader)
     }
 
-    /// Whom this replica may help alone, if anybody (R10).
+    /// The only replica that this one may vote for, while a promise binds it.
     pub(super) fn bound_to(&self, cx: &Context<'_>) -> Option<ReplicaId> {
         let fortified = self.fortified.as_ref()?;
         let node = self.member_of(fortified.leader)?.node;
@@ -68,7 +69,7 @@ impl Group {
         is_bound.then_some(fortified.leader)
     }
 
-    /// The leader of this term spoke: counts on it, if this node supports the leader's.
+    /// Fortifies the leader of this term, if this node supports the leader's node.
     pub(super) fn fortify(&mut self, leader: ReplicaId, cx: &mut Context<'_>) {
         let member = self.member_of(leader).expect("only members lead");
         let Some(epoch) = cx.support.supported(member.node) else {
@@ -87,8 +88,8 @@ impl Group {
         assert_eq!(self.needs, needs, "the promise is in the record of this batch");
     }
 
-    /// The epoch of what `leader` was promised in this term, or 0. What is not durable counts only
-    /// in an answer that `waits` until it is.
+    /// The epoch in which `leader` is fortified in this term, or 0. A promise that is not yet
+    /// durable is reported only in an answer that `waits` for the sync.
     pub(super) fn told_epoch(&self, leader: ReplicaId, waits: bool, cx: &Context<'_>) -> u64 {
         let holds = |it: &Fortified| {
             let is_durable = waits || it.needs <= cx.out.durable;
@@ -97,20 +98,20 @@ impl Group {
         self.fortified.as_ref().filter(|it| holds(it)).map_or(0, |it| it.epoch)
     }
 
-    /// `from` leads nothing: whoever has promised to help it alone is free once its clock has passed
-    /// what was served.
+    /// Records that `from` has stepped down. A promise to it ends once the local clock reaches
+    /// `parting.served`.
     pub(super) fn part_from(&mut self, from: ReplicaId, parting: Parting) {
         if let Some(it) = &mut self.fortified
             && it.leader == from
             && it.term <= parting.term
         {
-            // Each word is true for ever, so the earliest holds.
+            // Each release stays valid, so the earliest one applies.
             let served = parting.served;
             it.released = Some(it.released.map_or(served, |before| before.min(served)));
         }
     }
 
-    /// A newer term ends this leadership: whoever has promised to help it alone is told.
+    /// Releases the fortified followers when a newer term ends this leadership.
     pub(super) fn free_the_fortified(&self, leader: &Leader, cx: &mut Context<'_>) {
         let served = cx.support.hlc();
         for follower in leader.followers.iter().filter(|follower| follower.epoch > 0) {
@@ -118,8 +119,8 @@ impl Group {
         }
     }
 
-    /// What whoever waits for this replica as its leader may be told. A candidate may yet lead its
-    /// term; a follower never leads the term that it is in.
+    /// The release to send to replicas that may still be bound to this one. A candidate gives none,
+    /// since it may yet lead its term; a follower never leads its current term.
     pub(super) fn parting(&self, cx: &Context<'_>) -> Parting {
         match self.role {
             Role::Leader(_) | Role::Candidate(_) => Parting::default(),
@@ -127,15 +128,16 @@ impl Group {
         }
     }
 
-    /// Asks the leader that is silent whether it leads: its farewell may be lost.
+    /// Asks a silent leader whether it still leads, since its step-down message may have been lost.
     pub(super) fn ask_the_silent(&self, leader: ReplicaId, cx: &mut Context<'_>) {
         mark!("silent_leader_asked");
         let last = self.log.last_position();
         self.send(leader, self.term.next(), Body::PreVote { last }, cx);
     }
 
-    /// This node has withdrawn what it promised another: an election need not wait for the timer,
-    /// unless the leader there is heard all the same, and only its disk is late. Whether it is due.
+    /// Brings the election forward after this node withdrew its support from `node`, and returns
+    /// whether it did. It does not if the leader is still heard: then only the leader's disk is
+    /// slow.
     pub fn support_lapsed(&mut self, node: NodeId, cx: &mut Context<'_>) -> bool {
         let is_of_node = self.promised().is_some_and(|(promised, _)| promised == node);
         let patience = BEATS * cx.limits.heartbeat_ns;
@@ -166,7 +168,8 @@ impl Group {
         quorum::reached(voters)
     }
 
-    /// Whether this leader may read at `stamp` without asking anybody (R11).
+    /// Whether this leader may read at `stamp` without a round: an entry of its term is applied,
+    /// and `stamp` plus the clock uncertainty is below the lease's expiry.
     pub fn has_lease(&mut self, stamp: Timestamp, cx: &Context<'_>) -> bool {
         let expiry = self.expiry(stamp, cx);
         let Role::Leader(leader) = &mut self.role else { return false };
@@ -174,17 +177,18 @@ impl Group {
             return false;
         }
         let end = Timestamp(stamp.0.saturating_add(cx.uncertainty_ms << 16));
-        // Promises are never shortened, so an expiry that was once known holds (R12).
+        // Promises are never shortened, so the expiry never decreases.
         leader.expiry = leader.expiry.max(expiry);
         end < leader.expiry || mutant!("read_below_an_expired_lease")
     }
 
-    /// The barrier of a read by lease: all that this leader has acknowledged is applied here.
+    /// The outcome of a barrier under a lease: every write that this leader acknowledged is applied
+    /// here.
     pub fn opened(&self, stamp: Timestamp) -> BarrierOutcome {
         BarrierOutcome::Open { applied: self.applied, stamp, term: self.term }
     }
 
-    /// The expiry that was reached in this term, for whoever judges.
+    /// The latest lease expiry computed in this term, for invariant checks.
     pub(super) fn lease_expiry(&self) -> Timestamp {
         match &self.role {
             Role::Leader(leader) => leader.expiry,

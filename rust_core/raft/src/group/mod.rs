@@ -1,9 +1,9 @@
-//! One group's replica on this node: its role, term, log and what waits on it.
+//! One group's replica on this node: its role, term, log and pending requests.
 //!
-//! The files below each hold one part of it: `election` (campaigns, votes, timers), `leader`
-//! (proposals, appends, commit), `follower` (what a leader says), `belief` (what cannot be true of
-//! it), `barrier` (reads), `lease` (reads that ask nobody), `room` (full disks), `handover` (leaders that leave), `check` (what must
-//! always be true). All of them act on the outside through `Context` alone.
+//! The submodules are `election` (campaigns, votes, timers), `leader` (proposals, appends, commit),
+//! `follower` (messages from the leader), `belief` (message validation), `barrier` (read-index
+//! rounds), `lease` (lease reads), `room` (full disks), `handover` (leadership transfer) and
+//! `check` (invariants). All their side effects go through `Context`.
 
 mod barrier;
 mod belief;
@@ -34,14 +34,14 @@ use lease::Fortified;
 
 pub use status::{GroupStatus, MemberStatus, RoleName};
 
-/// All that a group may see and touch besides itself.
+/// The node-wide state that a group reads, and the outbox that it writes to.
 pub struct Context<'a> {
     pub now: Nanos,
     pub identity: Identity,
     pub limits: &'a Limits,
     pub random: &'a mut dyn Random,
     pub noop: &'a Arc<[u8]>,
-    /// The last number given to a round or a question of this node.
+    /// The last context given to a round or a read-index request of this node.
     pub contexts: &'a mut u64,
     pub room: Room,
     pub support: &'a Support,
@@ -51,7 +51,7 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// A number that no life of this node has used for a round or a question (R14).
+    /// A context that this node has never used, even before a restart.
     fn fresh_context(&mut self) -> u64 {
         *self.contexts += 1;
         *self.contexts
@@ -66,7 +66,7 @@ enum Role {
     Leader(Box<Leader>),
 }
 
-/// What voters said to a campaign.
+/// The votes received in a campaign.
 #[derive(Debug, Default)]
 struct Votes {
     granted: Set<ReplicaId>,
@@ -94,25 +94,25 @@ pub struct Group {
     applied: LogIndex,
     /// All members hold entries up to here durably.
     all_have: LogIndex,
-    /// Whom it has promised to help alone.
+    /// This replica's promise to its leader.
     fortified: Option<Fortified>,
-    /// The word of the leader that made it the heir, while it stands for that.
+    /// The old leader's permit, if this replica is a transfer target.
     permit: Parting,
     /// When the leader of this term was last heard.
     heard_at: Option<Nanos>,
-    /// When it voted in this term, in this life.
+    /// When it voted in this term; not kept across restarts.
     voted_at: Option<Nanos>,
-    /// When silence ends in an election.
+    /// When the election timer expires.
     deadline: Nanos,
-    /// Why the next campaign does not wait for that.
+    /// Why the timer was brought forward.
     hastened: Option<ElectionCause>,
-    /// The batch of the newest record of this group: answers wait for it (R1).
+    /// The batch of this group's newest record. Answers wait until it is durable.
     needs: Batch,
     /// The batch of the newest record that cut entries.
     cut_in: Batch,
     /// This node's proposals, by place.
     proposals: Map<(LogIndex, Term), Token>,
-    /// When the fate of proposals of a lost leadership is given up.
+    /// When the outcome of proposals from a lost leadership is reported as unknown.
     proposals_until: Nanos,
     barriers: Barriers,
     too_far_behind: bool,
@@ -131,8 +131,8 @@ impl Group {
         let log = GroupLog::restore(gid, entries);
         assert!(applied <= log.last(), "{gid}: applied {applied}, log ends at {}", log.last());
         assert!(hard.term >= log.last_position().term, "{gid}: a term precedes its entries");
-        // A commit index may have been logged ahead of the entries that came with it (R5), and
-        // an applied entry was committed whatever the last state says.
+        // A commit index is logged before the entries that came with it, so it may exceed the log.
+        // An applied entry was committed, whatever the last state record says.
         let commit = hard.commit.max(applied).min(log.last());
         let mut group = Self {
             gid,
@@ -200,8 +200,8 @@ impl Group {
         self.members.iter().copied().filter(|member| *member != self.me)
     }
 
-    /// Takes a message; one for another replica, or from a stranger, is dropped (R9). One that
-    /// cannot be true is refused and has changed nothing.
+    /// Handles a message. One for another replica id, or from a non-member, is dropped. An invalid
+    /// one is refused and changes no state.
     pub fn step(
         &mut self,
         from: NodeId,
@@ -231,7 +231,7 @@ impl Group {
             Body::Vote { permit, .. } => {
                 self.on_permit(permit, cx);
                 if self.ignores(from, term, cx) {
-                    // A rival's term is not adopted: nobody may end a leadership that works (R10).
+                    // Do not adopt a rival's term: that would disrupt a working leader.
                     phantom_base::mark!("candidate_ignored_while_leader_is_heard");
                     return;
                 }
@@ -284,8 +284,7 @@ impl Group {
         }
     }
 
-    /// A sender behind our term learns of it if it believes that it leads or could; the rest of
-    /// what is stale is dropped.
+    /// Sends the current term to a stale leader or candidate, and drops other stale messages.
     fn on_stale(&mut self, from: ReplicaId, body: &Body, cx: &mut Context<'_>) {
         match body {
             Body::Vote { .. } => self.answer(from, Body::VoteAnswer { granted: false }, cx),
@@ -302,7 +301,7 @@ impl Group {
         }
     }
 
-    /// Sends now. For what relies on nothing of this node's disk.
+    /// Sends at once. Only for messages that do not depend on this node's disk.
     fn send(&self, to: ReplicaId, term: Term, body: Body, cx: &mut Context<'_>) {
         let member = self.member_of(to).expect("messages go to members");
         assert_ne!(member, self.me, "nobody writes to itself");
@@ -310,7 +309,7 @@ impl Group {
         cx.out.messages.push((member.node, Parcel::Group(message)));
     }
 
-    /// Sends once all that this group has logged is durable (R1).
+    /// Sends once every record of this group is durable, as votes and acknowledgements require.
     fn answer(&self, to: ReplicaId, body: Body, cx: &mut Context<'_>) {
         let member = self.member_of(to).expect("messages go to members");
         let (gid, from, term) = (self.gid, self.me.replica, self.term);
@@ -330,8 +329,8 @@ impl Group {
         }
     }
 
-    /// Logs term, vote and commit. `commit` is below the own one where entries that are about
-    /// to be cut stand between: a restart must not take those for committed.
+    /// Logs term, vote and commit index. `commit` is lower than `self.commit` if entries between
+    /// the two are about to be truncated: a restart must not treat those as committed.
     fn save(&mut self, commit: LogIndex, cx: &mut Context<'_>) {
         let none = ReplicaId(0);
         let state = HardState {
@@ -346,8 +345,9 @@ impl Group {
         self.needs = cx.out.batch;
     }
 
-    /// What the log has made durable. Older records than the newest cut say nothing: an entry of
-    /// theirs that stands here was cut and came again, and a crash may keep the cut alone.
+    /// Records that the log is durable up to `upto`. Records older than the last truncation are
+    /// ignored: their entries may have been truncated and appended again, and a crash may keep only
+    /// the truncation.
     pub fn synced(&mut self, upto: crate::Position, cx: &mut Context<'_>) {
         if cx.out.durable < self.cut_in {
             phantom_base::mark!("durable_before_the_newest_cut");
@@ -404,7 +404,7 @@ impl Group {
         self.all_have.min(self.commit)
     }
 
-    /// Ends everything that waits.
+    /// Steps down, and ends all pending proposals and barriers.
     pub fn stop(&mut self, cx: &mut Context<'_>) {
         if self.is_leader() {
             let _ = self.step_down(LostWhy::Asked, cx);
@@ -420,7 +420,7 @@ impl Group {
         }
     }
 
-    /// Time has passed: gives up what waited too long, and says whether an election is due.
+    /// Runs the timers, and returns whether an election is due.
     pub fn tick(&mut self, cx: &mut Context<'_>) -> bool {
         if self.is_leader() {
             self.tick_leader(cx);

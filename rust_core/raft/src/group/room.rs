@@ -1,9 +1,10 @@
-//! Leading while disks are full: who is sent entries, what is proposed, who should lead instead.
+//! Replication when disks are full: which members get entries, and which proposals are accepted.
 //!
-//! A member whose disk is under its reserve says so with each heartbeat's answer. It is *spared*,
-//! sent no entries, while a majority that is heard has room; it catches up from the log later. Without
-//! such a majority only what makes room is proposed, and what is in the log goes to all members: the
-//! reserve is large enough for it, and the first entry of a term must commit before anybody reads.
+//! Each heartbeat answer reports whether the member's free space is below its reserve. Such a
+//! member is *spared*: it gets no entries while a responsive majority has enough space, and catches
+//! up from the log later. Without such a majority, only entries that free space are accepted, and
+//! existing entries go to all members. The reserve is large enough for them, and a term's first
+//! entry must commit before any read.
 
 use phantom_base::Nanos;
 
@@ -20,7 +21,7 @@ impl Group {
         self.heard_of(cx).filter(|f| !f.is_short_of_room())
     }
 
-    /// The followers of a leader that said something within an election timeout, or might have yet.
+    /// The followers heard within an election timeout; a new leader counts all as just heard.
     fn heard_of<'a>(&'a self, cx: &Context<'_>) -> impl Iterator<Item = &'a Progress> + use<'a> {
         let (now, patience): (Nanos, Nanos) = (cx.now, cx.limits.election_min_ns);
         let followers = match &self.role {
@@ -30,28 +31,28 @@ impl Group {
         followers.iter().filter(move |f| now.saturating_sub(f.heard_at) < patience)
     }
 
-    /// Whether this leader is too new to say whose disks are full: a member that is there has not
-    /// told in this term. It lasts for a round trip, or an election timeout if the member is silent.
+    /// Whether a responsive member has not yet reported its free space in this term. This lasts a
+    /// round trip after an election, or an election timeout if the member is silent.
     pub fn awaits_room(&self, cx: &Context<'_>) -> bool {
         self.heard_of(cx).any(|f| f.room.is_none())
     }
 
-    /// Whether entries commit without any member that is short of room. The leader's own log counts:
-    /// it holds them whatever its disk is like.
+    /// Whether entries can commit without the members that are low on space. The leader always
+    /// counts, because its log already holds them.
     pub(super) fn can_spare_the_short(&self, cx: &Context<'_>) -> bool {
         1 + self.roomy(cx).count() >= majority(self.members.len())
     }
 
-    /// Whether more may be proposed: here is room, and on a majority, as far as it has told. A
-    /// majority that is merely silent is not a full one.
+    /// Whether this node and a majority have space for proposals. Silence alone does not make a
+    /// majority full.
     pub(super) fn has_room(&self, cx: &Context<'_>) -> bool {
         let Role::Leader(leader) = &self.role else { return true };
         let any_is_short = leader.followers.iter().any(Progress::is_short_of_room);
         cx.room == Room::Enough && (!any_is_short || self.can_spare_the_short(cx))
     }
 
-    /// Whether what makes room may be proposed: it fits into the reserve here, and into those of a majority.
-    /// A member that was spared does not count, for what it has missed would have to fit too.
+    /// Whether an entry that frees space fits into the reserves of this node and of a majority. A
+    /// spared member does not count, because the entries that it missed would have to fit too.
     pub(super) fn has_reserve(&self, cx: &Context<'_>) -> bool {
         let takes_it = |f: &&Progress| match f.room {
             Some(Room::Enough) => true,
@@ -62,8 +63,8 @@ impl Group {
         cx.room >= Room::Short && takers >= majority(self.members.len())
     }
 
-    /// Asks a member that is short of room where it stands, so that it learns what is committed of
-    /// what it holds; if it is needed, it gets one append at a time, since it may take none.
+    /// Probes a member that is low on space, so that it learns the commit index for its entries. If
+    /// the quorum needs it, it gets one append at a time, since it may drop them.
     pub(super) fn send_to_the_short(
         &self,
         follower: &mut Progress,

@@ -1,14 +1,14 @@
-//! What a replica tells about itself.
+//! The status that a replica reports.
 
 use phantom_base::{GroupId, LogIndex, NodeId, ReplicaId, Term, Timestamp};
 
 use super::{Group, Role};
 use crate::progress::State;
 
-/// A role, for people.
+/// A replica's role, for display.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoleName {
-    /// Follows, or waits.
+    /// Follows a leader, or waits for one.
     Follower,
     /// Asks whether others would vote for it.
     PreCandidate,
@@ -25,7 +25,7 @@ pub struct GroupStatus {
     pub gid: GroupId,
     /// This node's replica.
     pub replica: ReplicaId,
-    /// What it does.
+    /// Its role.
     pub role: RoleName,
     /// Its term.
     pub term: Term,
@@ -35,17 +35,17 @@ pub struct GroupStatus {
     pub commit: LogIndex,
     /// What it has applied.
     pub applied: LogIndex,
-    /// The first entry that it keeps.
+    /// The first index still in its log.
     pub first: LogIndex,
     /// Its last entry.
     pub last: LogIndex,
-    /// What of it is durable.
+    /// The last durable index.
     pub durable: LogIndex,
     /// All members hold entries up to here durably, as far as this one knows.
     pub all_have: LogIndex,
-    /// Whether it lacks entries that nobody keeps.
+    /// Whether it lacks entries that the leader has released.
     pub too_far_behind: bool,
-    /// Up to when the leader of this term had a lease, as far as it was asked; `MIN` elsewhere.
+    /// The latest lease expiry that this leader has computed; `MIN` on other replicas.
     pub lease_expiry: Timestamp,
     /// On the leader, every voter, itself among them; elsewhere empty.
     pub members: Vec<MemberStatus>,
@@ -54,19 +54,20 @@ pub struct GroupStatus {
 /// A voter as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Where it lives.
+    /// The member's node.
     pub node: NodeId,
-    /// Which replica it is.
+    /// The member's replica id.
     pub replica: ReplicaId,
-    /// It holds this much durably.
+    /// The last index known to be durable on the member.
     pub matched: LogIndex,
-    /// It said that it has applied this much.
+    /// The applied index that the member reported.
     pub applied: LogIndex,
     /// Whether entries are streamed to it; else they are probed, or it is too far behind.
     pub replicating: bool,
     /// Whether it lacks entries that the leader no longer keeps.
     pub too_far_behind: bool,
-    /// Whether it said that its disk is under its reserve; the leader's own is the caller's to know.
+    /// Whether it reported free space below its reserve. Always false for the leader, whose disk
+    /// the caller monitors.
     pub short_of_room: bool,
 }
 

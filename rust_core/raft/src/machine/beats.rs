@@ -1,31 +1,31 @@
-//! Heartbeats of a pair of nodes: one message, whatever the number of groups.
+//! Coalesced heartbeats: one message per pair of nodes, whatever the number of groups.
 //!
-//! A group has a line in it only while there is something to tell, to the follower or to the leader
-//! (`Group::lines`). The others are told of by one number, the *sum* of all that the sender leads with
-//! a replica of the receiver. If the receiver follows just these, in these terms, it has heard of each
-//! of them, and says so with the sum of what it follows. So an idle group costs no byte, and no word
-//! that a leadership has ended has to arrive: its group is in one of the two sums and not in the other.
-//! Where they differ everything has a line again, until they agree.
+//! A group has a *line* in the heartbeat only while its leader or follower has an update for the
+//! other (`Group::lines`). Otherwise it is covered by the *sum*, a hash of all groups and terms
+//! that the sender leads with a replica on the receiver. The receiver answers with the sum of the
+//! groups in which it follows the sender. Equal sums count as a heartbeat in each group, so an idle
+//! group costs no bytes. A lost step-down message is harmless, because it makes the sums differ,
+//! and then every group gets a line until they agree.
 //!
-//! - Nothing that must be safe rests on a sum: it moves timers, and says whose disk is short. What is
-//!   committed, applied, released or promised travels in lines, and each until it is answered.
-//! - Sums that are equal by chance would keep a leader believed for too long. They are of 64 bits, of
-//!   terms that change with each election.
-//! - A peer of an older release reads no sums: it gets a line for each group.
+//! - Safety never depends on a sum: it only resets timers and carries the free space level. Commit,
+//!   apply and release indexes and promises travel in lines, which repeat until answered.
+//! - A hash collision would keep a former leader trusted for too long. Sums have 64 bits and change
+//!   with each election.
+//! - A peer of an older release does not understand sums, and gets a line for each group.
 
 use phantom_base::{GroupId, Map, Nanos, NodeId, Term};
 
 use super::Machine;
 use crate::{Contradiction, Heartbeat, HeartbeatAnswer, Line, Parcel, Room};
 
-/// What a pair of nodes has said in heartbeats.
+/// The heartbeat state for one peer.
 #[derive(Debug, Default)]
 pub(super) struct Pair {
-    /// It reads sums.
+    /// The peer's release understands sums.
     reads_sums: bool,
-    /// What the last heartbeat to it said.
+    /// The sum in the last heartbeat to the peer.
     led: u64,
-    /// It does not follow just these: each group has a line.
+    /// The peer answered with another sum, so every group gets a line.
     differs: bool,
 }
 
@@ -40,12 +40,12 @@ fn share(gid: GroupId, term: Term) -> u64 {
 }
 
 impl Machine {
-    /// Says whether a peer's release reads sums; until then it gets a line for each group.
+    /// Sets whether a peer's release understands sums; until then it gets a line for each group.
     pub fn set_reads_sums(&mut self, peer: NodeId, reads_sums: bool) {
         self.pairs.entry(peer).or_default().reads_sums = reads_sums;
     }
 
-    /// Tells every peer of what is led here.
+    /// Sends each peer a heartbeat for the groups that this node leads.
     pub(super) fn beat(&mut self, now: Nanos) {
         let mut told: Map<NodeId, (u64, Vec<Line>)> = Map::new();
         let pairs = std::mem::take(&mut self.pairs);
@@ -103,7 +103,8 @@ impl Machine {
         Ok(())
     }
 
-    /// The sum of what `leader` is followed in; if it leads just these, all of them were heard.
+    /// Returns the sum of the groups that follow `leader`, and resets their timers if it equals
+    /// `led`.
     fn follow_all(&mut self, now: Nanos, leader: NodeId, led: u64) -> u64 {
         let (mut cx, groups) = self.split(now);
         let followed = || groups.iter().filter(|(_, group)| group.follows(leader));

@@ -1,9 +1,10 @@
-//! All groups of a node behind one set of verbs.
+//! All groups of a node behind one set of commands.
 //!
-//! The caller's loop: give messages (`step`), wishes (`propose`, `barrier`, `campaign`), time
-//! (`tick`), durability (`durable`) and progress of apply (`applied`); then take a `Ready`, push
-//! its records, call `pushed` with their end, and carry the rest out. Records of one `Ready` are a
-//! *batch*: what relies on it is held back until the log address of its end is durable.
+//! The caller's loop feeds in messages (`step`), requests (`propose`, `barrier`, `campaign`), time
+//! (`tick`), durability (`durable`) and apply progress (`applied`). It then takes a `Ready`, pushes
+//! its records into the log, calls `pushed` with their end address, and carries out the rest. The
+//! records of one `Ready` are a *batch*: actions that rely on a batch are held until its end
+//! address is durable.
 
 mod beats;
 mod out;
@@ -40,8 +41,8 @@ pub struct Machine {
     touched: Set<GroupId>,
     /// Groups in which a round of reads waits for a stamp.
     unstamped: Set<GroupId>,
-    /// Groups whose followers do not know yet how far they have committed, and when the first of them
-    /// are told.
+    /// Groups whose followers have not been sent the latest commit index, and when the first is
+    /// due.
     news: Set<GroupId>,
     next_news: Nanos,
     out: Out,
@@ -59,9 +60,10 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// A machine without groups, of a node that has promised what `support` says in former lives.
-    /// `noop` is the body of the entry with which a leader begins its
-    /// term; `random` spreads election timeouts.
+    /// Creates a machine without groups.
+    ///
+    /// `support` holds the node's promises from before the restart. `noop` is the payload of a new
+    /// leader's first entry; `random` spreads election timeouts.
     pub fn new(
         identity: Identity,
         limits: Limits,
@@ -95,7 +97,7 @@ impl Machine {
         }
     }
 
-    /// Takes up a replica with what the log remembers of it.
+    /// Adds a replica with the state that the log holds for it.
     pub fn add_group(&mut self, now: Nanos, restored: Restored, entries: &dyn Entries) {
         let gid = restored.gid;
         assert!(!self.groups.contains_key(&gid), "{gid} exists");
@@ -111,8 +113,8 @@ impl Machine {
         self.next_tick = now;
     }
 
-    /// Lets a replica go; what waits in its group ends now, and what comes for it later is dropped.
-    /// Whoever drops its entries from the log does so after the records of the next `Ready`.
+    /// Removes a replica, ending its pending requests; later messages for it are dropped. The
+    /// caller may drop its entries from the log only after pushing the records of the next `Ready`.
     pub fn remove_group(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
         self.with(now, gid, |group, cx| {
             group.stop(cx);
@@ -159,8 +161,8 @@ impl Machine {
         answer
     }
 
-    /// Takes a parcel from a peer. Parcels for groups that are not here are dropped. After an error
-    /// the peer is not to be believed: close its link.
+    /// Handles a parcel from a peer; parcels for unknown groups are dropped. After an error the
+    /// caller must close the peer's link.
     pub fn step(&mut self, now: Nanos, from: NodeId, parcel: Parcel) -> Result<(), Contradiction> {
         assert!(from != self.identity.node, "nobody writes to itself");
         if self.stopped {
@@ -215,7 +217,7 @@ impl Machine {
         self.with(now, gid, |group, cx| group.propose(data.into(), false, token, cx))
     }
 
-    /// The same for an entry that makes room: disks that are `Room::Short` take it too.
+    /// Like `propose`, for an entry that frees space. It is also accepted at `Room::Short`.
     pub fn propose_removal(
         &mut self,
         now: Nanos,
@@ -236,7 +238,8 @@ impl Machine {
         self.with(now, gid, |group, cx| group.campaign(prevote, None, cx))
     }
 
-    /// The same where the control plane, which decides such things, does not come.
+    /// Like `campaign`, for when the control plane, which normally starts elections, is
+    /// unresponsive.
     pub fn campaign_alone(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
         let cause = Some(ElectionCause::Alone);
         self.with(now, gid, |group, cx| group.campaign(true, cause, cx))
@@ -252,62 +255,61 @@ impl Machine {
         self.with(now, gid, |group, cx| group.step_down(LostWhy::Asked, cx))
     }
 
-    /// Hands leadership over as soon as a member misses nothing; until then nothing is proposed. If
-    /// none catches up within an election timeout, this node leads on.
+    /// Transfers leadership as soon as a member has caught up, refusing proposals meanwhile. If
+    /// none catches up within an election timeout, this node keeps leading.
     pub fn leave(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
         self.leave_to(now, gid, NodeId::NONE)
     }
 
-    /// The same to one member alone; `NONE` is any.
+    /// Like `leave`, with a given transfer target; `NONE` means any.
     pub fn leave_to(&mut self, now: Nanos, gid: GroupId, heir: NodeId) -> Result<(), Refused> {
         self.with(now, gid, |group, cx| group.leave(heir, cx))
     }
 
-    /// Says how much room the node's disk has. Leaders elsewhere hear of it with the next heartbeat.
+    /// Sets this node's free space level. Leaders learn it from the next heartbeat answer.
     pub fn set_room(&mut self, room: Room) {
         self.room = room;
     }
 
-    /// Says how long logs take to be durable: elections are given that time.
+    /// Sets the expected log sync latency, which elections allow for.
     pub fn set_sync(&mut self, sync_ns: Nanos) {
         self.limits.sync_ns = sync_ns;
         self.support.set_sync(sync_ns);
     }
 
-    /// Whether a member with room is there that could lead a group in this node's place, now or
-    /// as soon as it has caught up.
+    /// Whether a transfer target exists: a responsive, replicating member with enough free space.
     pub fn has_heir(&mut self, now: Nanos, gid: GroupId) -> bool {
         let (cx, groups) = self.split(now);
         groups.get(&gid).is_some_and(|group| group.has_heir(&cx))
     }
 
-    /// Whether a group is led here by a leader too new to know whose disks are full.
+    /// Whether this node leads the group and still awaits a member's report of its free space.
     pub fn awaits_room(&mut self, now: Nanos, gid: GroupId) -> bool {
         let (cx, groups) = self.split(now);
         groups.get(&gid).is_some_and(|group| group.awaits_room(&cx))
     }
 
-    /// Whether a member is heard that may be elected, whatever it misses yet: what cannot be sent to
-    /// it from here does not come sooner by waiting.
+    /// Whether a responsive member with enough free space could be elected, even if it lags.
+    /// Waiting does not help if this node cannot send it the missing entries.
     pub fn has_successor(&mut self, now: Nanos, gid: GroupId) -> bool {
         let (cx, groups) = self.split(now);
         groups.get(&gid).is_some_and(|group| group.has_successor(&cx))
     }
 
-    /// Whether such a member misses nothing, and nothing is in flight: giving leadership up costs
-    /// no proposal its answer.
+    /// Whether such a member has caught up and nothing is in flight, so that stepping down leaves
+    /// no proposal unanswered.
     pub fn may_hand_over(&mut self, now: Nanos, gid: GroupId) -> bool {
         let (cx, groups) = self.split(now);
         groups.get(&gid).is_some_and(|group| group.may_hand_over(&cx))
     }
 
-    /// A new link to `peer` is up, or the old one is down: what was under way may be lost.
+    /// Reports that the link to `peer` was opened or closed, so messages in flight may be lost.
     pub fn connected(&mut self, peer: NodeId) {
         self.groups.values_mut().for_each(|group| group.on_connected(peer));
         self.touched.extend(self.groups.keys());
     }
 
-    /// Lets time pass: timers, heartbeats, patience. Cheap when nothing is due.
+    /// Runs timers and sends heartbeats. Cheap when nothing is due.
     pub fn tick(&mut self, now: Nanos) {
         self.mind_support(now);
         if now >= self.next_news {
@@ -327,7 +329,7 @@ impl Machine {
         for (gid, group) in groups.iter_mut() {
             if group.tick(&mut cx) {
                 if group.is_alone() {
-                    // Nobody has to be asked, nor can be in the way. Refused if it just stood.
+                    // A sole voter has no rivals. This is refused if it has just campaigned.
                     let _ = group.campaign(false, None, &mut cx);
                 } else {
                     due.push(*gid);
@@ -350,14 +352,15 @@ impl Machine {
         self.next_tick.min(self.next_heartbeat).min(self.next_news)
     }
 
-    /// Whether `ready` may have something, though neither time nor the log have moved.
+    /// Whether `ready` may return work without further ticks or syncs.
     pub fn has_ready(&self) -> bool {
         !self.touched.is_empty() || self.out.has_any()
     }
 
-    /// Takes all that is to be done. `stamp` is a fresh stamp of the node's clock, for rounds
-    /// that begin here (R14); the frames of this `Ready` must carry it or a later one. Without one
-    /// rounds wait.
+    /// Takes all pending work.
+    ///
+    /// `stamp` is a fresh timestamp of the node's clock for the read-index rounds that start here;
+    /// without one they wait. The frames of this `Ready` must carry it or a later one.
     pub fn ready(
         &mut self,
         now: Nanos,
@@ -407,7 +410,7 @@ impl Machine {
         ready
     }
 
-    /// Keeps in mind when followers of a group are told of its commit index.
+    /// Schedules the sending of a group's commit index to its followers.
     fn note_news(&mut self, gid: GroupId, at: Option<Nanos>) {
         match at {
             Some(at) => {
@@ -426,7 +429,7 @@ impl Machine {
         self.pushed.push_back((batch, end));
     }
 
-    /// The log is durable up to `lsn`: what waited for it may happen.
+    /// Reports that the log is durable up to `lsn`, and runs the actions held for it.
     pub fn durable(&mut self, now: Nanos, lsn: Lsn) {
         while let Some((batch, _)) = self.pushed.front().copied().filter(|(_, end)| *end <= lsn) {
             self.pushed.pop_front();
@@ -476,7 +479,7 @@ impl Machine {
         self.groups.get(&gid).map(Group::all_have)
     }
 
-    /// Ends everything that waits and refuses everything that comes; take a last `Ready`.
+    /// Ends all pending requests and refuses new ones. The caller must take one last `Ready`.
     pub fn stop(&mut self, now: Nanos) {
         let (mut cx, groups) = self.split(now);
         for group in groups.values_mut() {
@@ -490,12 +493,12 @@ impl Machine {
         self.groups.get(&gid).map(Group::status)
     }
 
-    /// Whom this node follows in a group, itself included; `NONE` while nobody is known to lead.
+    /// The group's leader as known here, possibly this node; `NONE` if unknown.
     pub fn leader(&self, gid: GroupId) -> NodeId {
         self.groups.get(&gid).map_or(NodeId::NONE, Group::leader_node)
     }
 
-    /// The term of a group; the first one if it is not here.
+    /// The term of a group; 0 if this node has no replica of it.
     pub fn term(&self, gid: GroupId) -> Term {
         self.groups.get(&gid).map_or(Term(0), Group::term)
     }
@@ -505,7 +508,7 @@ impl Machine {
         self.groups.keys().copied()
     }
 
-    /// Broken invariants, in words; empty while all is well.
+    /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
         let mut broken: Vec<String> = self.groups.values().flat_map(Group::check).collect();
         broken.extend(self.support.check());

@@ -1,4 +1,5 @@
-//! What the groups have produced and the caller has not yet taken, and what waits for the log.
+//! The groups' output that the caller has not yet taken, and the actions that wait for a log
+//! sync.
 
 use phantom_base::{GroupId, Map, NodeId, Term, Timestamp};
 
@@ -14,16 +15,16 @@ impl Batch {
     }
 }
 
-/// What happens once a batch is durable.
+/// An action that runs once a batch is durable.
 #[derive(Debug)]
 pub enum Act {
-    /// An answer leaves (R1).
+    /// Sends an answer.
     Send { to: NodeId, parcel: Parcel },
-    /// The own vote counts (R2).
+    /// Counts the candidate's own vote.
     OwnVote { gid: GroupId, term: Term },
-    /// Promises may last until then.
+    /// Allows promises up to this bound.
     Promises { bound: Timestamp },
-    /// Own entries count (R2).
+    /// Counts the replica's own entries as durable.
     Durable { gid: GroupId, upto: Position },
 }
 
@@ -32,7 +33,7 @@ pub enum Act {
 pub struct Out {
     /// The batch that the next record will belong to.
     pub batch: Batch,
-    /// Taken by the caller, its end not yet told.
+    /// The batch that the caller has taken but not yet reported with `pushed`.
     pub unpushed: Option<Batch>,
     /// Everything up to this batch is durable.
     pub durable: Batch,
@@ -76,7 +77,8 @@ impl Out {
             && self.events.is_empty())
     }
 
-    /// Adds a record; neighbours of one group that say the same in one are merged.
+    /// Adds a record, merging it into the previous one if that has the same group and kind and
+    /// can absorb it.
     pub fn record(&mut self, record: LogRecord) {
         match (self.records.last_mut(), record) {
             (
@@ -109,7 +111,7 @@ impl Out {
         }
     }
 
-    /// What waited for `batch`, in order.
+    /// Takes the actions held for `batch`, in order.
     pub fn release(&mut self, batch: Batch) -> Vec<Act> {
         self.held.remove(&batch).unwrap_or_default()
     }

@@ -1,5 +1,5 @@
-//! The machine's part in promises between nodes: it asks with each heartbeat, logs what must be
-//! remembered, withdraws what time has passed, and answers reads that need no round.
+//! Drives `Support`: requests support with each heartbeat, logs its state, withdraws expired
+//! promises and serves lease reads.
 
 use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
 
@@ -9,15 +9,15 @@ use crate::{BarrierOutcome, Event, LogRecord, Network, Parcel, Promise, SupportS
 const MS: Nanos = 1_000_000;
 
 impl Machine {
-    /// Tells the clock, and how far the others' may be ahead of it. Before it is told nobody is asked
-    /// to count on this node, and no promise passes.
+    /// Sets the current time, and how far other clocks may be ahead of it. Before the first call no
+    /// support is requested and no promise expires.
     pub fn look(&mut self, hlc: Timestamp, uncertainty_ms: u64) {
         self.support.look(hlc);
         self.uncertainty_ms = uncertainty_ms;
     }
 
-    /// Takes the durations of a network: the slowest that any member was started with, as far as they
-    /// have told. Timers that run keep theirs.
+    /// Adopts the timing of a network profile: the slowest that any member has reported. Running
+    /// timers keep their deadlines.
     pub fn set_network(&mut self, network: Network) {
         if network != self.limits.network {
             self.limits.adopt(network);
@@ -26,28 +26,28 @@ impl Machine {
         }
     }
 
-    /// Whose durations it has.
+    /// The network profile in use.
     pub fn network(&self) -> Network {
         self.limits.network
     }
 
-    /// How often this node has withdrawn a promise in this life.
+    /// How many promises this node has withdrawn since it started.
     pub fn withdrawals(&self) -> u64 {
         self.withdrawals
     }
 
-    /// Says whether the own disk is so late that nobody should count on this node.
+    /// Stops or resumes requesting support. A node whose disk is stalled must let its leases lapse.
     pub fn set_silent(&mut self, is_silent: bool) {
         self.support.is_silent = is_silent;
     }
 
-    /// What of promises a next life has to know if this one ends here, with nothing more to come.
+    /// The support state to store at a clean shutdown.
     pub fn last_support(&self) -> SupportState {
         self.support.last_state()
     }
 
-    /// A barrier that needs no round, for a group that this node leads with a lease; `stamp` is a
-    /// fresh stamp of its clock (R11).
+    /// Opens a barrier without a round, if this node leads the group with a lease that covers
+    /// `stamp`, a fresh timestamp of its clock.
     pub fn lease(&mut self, now: Nanos, gid: GroupId, stamp: Timestamp) -> Option<BarrierOutcome> {
         self.support.look(stamp);
         let (cx, groups) = self.split(now);
@@ -55,12 +55,12 @@ impl Machine {
         group.has_lease(stamp, &cx).then(|| group.opened(stamp))
     }
 
-    /// What `peer` has promised, for whoever judges.
+    /// The promise held from `peer`, for invariant checks.
     pub fn held(&self, peer: NodeId) -> Promise {
         self.support.held(peer)
     }
 
-    /// Up to which epoch promises to `peer` are withdrawn, for whoever judges.
+    /// The highest epoch withdrawn from `peer`, for invariant checks.
     pub fn withdrawn(&self, peer: NodeId) -> u64 {
         self.support.withdrawn(peer)
     }
@@ -70,7 +70,7 @@ impl Machine {
         self.out.messages.extend(wishes.map(|(peer, wish)| (peer, Parcel::SupportAsked(wish))));
     }
 
-    /// Withdraws promises that time has passed, and logs what has to be.
+    /// Withdraws expired promises and logs the support state if needed.
     pub(super) fn mind_support(&mut self, now: Nanos) {
         if self.stopped {
             return;
@@ -84,7 +84,7 @@ impl Machine {
             let (mut cx, groups) = self.split(now);
             let mut lost = Vec::new();
             for (gid, group) in groups.iter_mut() {
-                // Each is asked: one promise is the group's.
+                // A group has one promise, so at most one of these nodes matches.
                 if lapsed.iter().any(|node| group.support_lapsed(*node, &mut cx)) {
                     lost.push(*gid);
                 }
@@ -98,7 +98,7 @@ impl Machine {
         }
     }
 
-    /// When the next promise lapses, if nobody asks again.
+    /// When the next promise lapses unless it is renewed.
     pub(super) fn next_lapse(&self, now: Nanos) -> Nanos {
         self.support.next_lapse_ms().map_or(Nanos::MAX, |ms| now.saturating_add(ms * MS))
     }

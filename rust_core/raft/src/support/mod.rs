@@ -1,20 +1,19 @@
-//! Who counts on whom: what this node has asked of each other node, and what it has promised them.
+//! Support between nodes: the promises that this node has requested and given.
 //!
-//! A node asks every peer: "count on me, in epoch e, until u". Whoever promises that helps nobody
-//! else to lead a group that the asker leads, until its own clock has passed u. One such promise a
-//! pair of nodes carries the leases of all groups between them; what a group makes of it is in
-//! `group/lease.rs`. (The idea is that of store liveness in `CockroachDB`.)
+//! A node asks every peer to support it in epoch e until time u. A peer that promises this votes
+//! for no other candidate in the groups that the requester leads, until its own clock has passed u.
+//! One promise per pair of nodes backs the leases of all their groups; see `group/lease.rs`. (The
+//! idea is that of store liveness in `CockroachDB`.)
 //!
-//! - All time here is hybrid logical time, as the machine is told it: never a wall clock. A clock
-//!   that is told late only makes this node more careful.
-//! - A promise is never shortened. It is *withdrawn* only when the own clock has passed it, and then
-//!   its epoch is withdrawn for good: the asker must ask in a newer one.
-//! - No promise outlasts `bound`, which is durable and lies ahead, so that no promise waits for a
-//!   disk. After a restart all promises of the former life last until the bound that was found.
-//! - An epoch is the number of the asker's start, which is durable, and how often this peer withdrew
-//!   since. So each peer has epochs of its own, none comes back, and none has to be logged.
-//! - A withdrawal is logged before any vote that follows it, in the same log: by order it is durable
-//!   when the vote is.
+//! - All times are hybrid logical times supplied by the caller, never wall-clock times. A stale
+//!   time only makes this node more conservative.
+//! - A promise is never shortened. It is *withdrawn* only after the local clock has passed it. Its
+//!   epoch is then withdrawn permanently, and the requester must use a newer one.
+//! - No promise outlasts `bound`, which is logged ahead of time so that no promise waits for a
+//!   sync. After a restart all earlier promises are assumed to last until the stored bound.
+//! - An epoch combines the requester's durable start count with the number of this peer's
+//!   withdrawals since. So epochs are per peer, never repeat, and need not be logged.
+//! - A withdrawal precedes any later vote in the same log, so it is durable when the vote is.
 
 use phantom_base::{Map, NodeId, OFFSET_MAX_MS, Timestamp, mark, mutant};
 
@@ -27,7 +26,7 @@ const AHEAD_MS: u64 = 2_000;
 const COUNT_BITS: u32 = 32;
 const MS: u64 = 1_000_000;
 
-/// "In this epoch, until then."
+/// A request for support, or a promise of it: an epoch and an end time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Promise {
     /// Which of the asker's epochs; 0 is none.
@@ -36,12 +35,12 @@ pub struct Promise {
     pub until: Timestamp,
 }
 
-/// What of it survives a restart.
+/// The support state that survives a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SupportState {
     /// No promise lasts longer.
     pub bound: Timestamp,
-    /// Up to which epoch each peer's are withdrawn.
+    /// The highest withdrawn epoch of each peer.
     pub withdrawn: Vec<(NodeId, u64)>,
 }
 
@@ -65,22 +64,22 @@ struct Given {
     withdrawn: u64,
 }
 
-/// A node's side of all its pairs.
+/// This node's support relations with all peers.
 #[derive(Debug)]
 pub struct Support {
     incarnation: u32,
     lasts_ms: u64,
     ahead_ms: u64,
     hlc: Timestamp,
-    /// Promises of former lives may last until then.
+    /// Promises given before the restart may last until this time.
     floor: Timestamp,
-    /// Durable.
+    /// The newest durable bound.
     bound: Timestamp,
-    /// Of the newest record.
+    /// The newest logged bound, which may not be durable yet.
     logged: Timestamp,
     /// Whether a withdrawal is not in any record yet.
     has_news: bool,
-    /// The own disk is late: nobody should count on this node.
+    /// The local disk is stalled, so this node requests no support.
     pub is_silent: bool,
     asked: Map<NodeId, Asked>,
     given: Map<NodeId, Given>,
@@ -91,7 +90,7 @@ fn later(time: Timestamp, ms: u64) -> Timestamp {
 }
 
 impl Support {
-    /// After the start that `incarnation` counts; `support_ns` is how long it asks for.
+    /// Restores the state at start number `incarnation`; `support_ns` is the duration to request.
     pub fn restore(incarnation: u32, support_ns: u64, state: &SupportState) -> Self {
         let forgotten = mutant!("promise_forgotten_at_restart");
         let floor = if forgotten { Timestamp::MIN } else { state.bound };
@@ -113,41 +112,42 @@ impl Support {
         }
     }
 
-    /// There is a peer to count on.
+    /// Registers a peer to request support from.
     pub fn meet(&mut self, peer: NodeId) {
         let epoch = (u64::from(self.incarnation) << COUNT_BITS) + 1;
         let (until, held) = (Timestamp::MIN, Timestamp::MIN);
         self.asked.entry(peer).or_insert(Asked { epoch, until, held });
     }
 
-    /// A group remembers that this node has promised something to `peer` in a former life.
+    /// Records a promise to `peer` that a group logged before the restart.
     pub fn remember(&mut self, peer: NodeId, epoch: u64) {
         let given = self.given.entry(peer).or_default();
         given.epoch = given.epoch.max(epoch);
     }
 
-    /// The clock has come so far.
+    /// Advances the clock.
     pub fn look(&mut self, hlc: Timestamp) {
         self.hlc = self.hlc.max(hlc);
     }
 
-    /// The clock, as it was told last.
+    /// The latest time passed to `look`.
     pub fn hlc(&self) -> Timestamp {
         self.hlc
     }
 
-    /// For how long this node asks, and promises at most, from now on. What was promised stays.
+    /// Sets the duration of future requests and the limit of future promises. Existing promises
+    /// stay.
     pub fn set_lasting(&mut self, support_ns: u64) {
         self.lasts_ms = support_ns / MS;
     }
 
-    /// How long logs take to be durable: the bound is logged so much earlier.
+    /// Sets the log sync latency, so that the bound is renewed early enough.
     pub fn set_sync(&mut self, sync_ns: u64) {
         // A bound may have to wait for the sync before its own, and is renewed at half way.
         self.ahead_ms = AHEAD_MS.max(4 * (sync_ns / MS));
     }
 
-    /// What is asked of every peer now; nothing while the clock is not known or the disk is late.
+    /// The requests to send to all peers; none while the time is unknown or the disk is stalled.
     pub fn ask(&mut self) -> Vec<(NodeId, Promise)> {
         if self.hlc == Timestamp::MIN || self.is_silent {
             return Vec::new();
@@ -160,7 +160,7 @@ impl Support {
         self.asked.iter_mut().map(ask).collect()
     }
 
-    /// A peer has answered.
+    /// Handles a peer's promise or withdrawal.
     pub fn on_given(&mut self, peer: NodeId, promise: Promise) {
         let Some(asked) = self.asked.get_mut(&peer) else { return };
         let Promise { epoch, until } = promise;
@@ -183,7 +183,7 @@ impl Support {
         }
     }
 
-    /// A peer asks; the answer, unless there is nothing to say.
+    /// Handles a peer's request for support, and returns the answer if there is one.
     pub fn on_asked(&mut self, peer: NodeId, wish: Promise) -> Option<Promise> {
         let most = later(self.hlc, self.lasts_ms + OFFSET_MAX_MS);
         let until = wish.until.min(self.bound).min(most);
@@ -204,7 +204,7 @@ impl Support {
         Some(Promise { epoch: given.epoch, until: given.until })
     }
 
-    /// Withdraws what the clock has passed; returns from whom.
+    /// Withdraws expired promises, and returns the peers that lost support.
     pub fn withdraw(&mut self) -> Vec<NodeId> {
         let early_ms = if mutant!("support_withdrawn_early") { 700 } else { 0 };
         let (now_ms, floor) = (self.hlc.ms() + early_ms, self.floor);
@@ -226,7 +226,7 @@ impl Support {
         lapsed
     }
 
-    /// What is to be logged now, if something is.
+    /// Takes the state to log, if the bound needs renewal or an epoch was withdrawn.
     pub fn take_record(&mut self) -> Option<SupportState> {
         let is_short = self.is_short();
         if !is_short && !self.has_news {
@@ -240,7 +240,7 @@ impl Support {
         Some(self.state(self.logged))
     }
 
-    /// The least that has to be kept when this life ends well: no promise lasts longer than that.
+    /// The state to store at a clean shutdown, with the lowest bound that covers all promises.
     pub fn last_state(&self) -> SupportState {
         let longest = self.given.values().map(Given::last).max().unwrap_or_default();
         let bound = if self.floor > self.hlc { longest.max(self.floor) } else { longest };
@@ -269,7 +269,7 @@ impl Support {
         self.given.get(&peer).is_none_or(|given| epoch > given.withdrawn)
     }
 
-    /// The epoch in which `peer` may be counted on from now on.
+    /// The epoch in which this node currently supports `peer`.
     pub fn supported(&self, peer: NodeId) -> Option<u64> {
         let given = self.given.get(&peer)?;
         let holds = given.epoch > given.withdrawn && given.until >= self.hlc;
@@ -282,17 +282,17 @@ impl Support {
         asked.map_or_else(Promise::default, |a| Promise { epoch: a.epoch, until: a.held })
     }
 
-    /// Up to which epoch what `peer` was promised is withdrawn.
+    /// The highest epoch withdrawn from `peer`.
     pub fn withdrawn(&self, peer: NodeId) -> u64 {
         self.given.get(&peer).map_or(0, |given| given.withdrawn)
     }
 
-    /// Until when this node counts on itself.
+    /// The end of this node's support for itself.
     pub fn own(&self, now: Timestamp) -> Timestamp {
         later(now, self.lasts_ms)
     }
 
-    /// In how many milliseconds the next promise lapses, if nobody asks again.
+    /// Milliseconds until the next promise lapses unless it is renewed.
     pub fn next_lapse_ms(&self) -> Option<u64> {
         let holding = self.given.values().filter(|given| given.epoch > given.withdrawn);
         let next = holding.map(|given| given.last().max(self.floor)).min()?;

@@ -1,5 +1,5 @@
-//! One promise at a time, and a pair under drawn trouble: messages lost, repeated and late, restarts,
-//! clocks that step.
+//! Tests of single promises, and of a pair of nodes under random faults: lost, duplicated and
+//! delayed messages, restarts and clock steps.
 
 use phantom_base::{NodeId, Random, SeededRandom, Timestamp};
 

@@ -1,4 +1,4 @@
-//! Each election is counted under its cause, by whoever campaigns.
+//! Tests that a campaigning replica counts each election under its cause.
 
 use phantom_base::NodeId;
 use phantom_raft::{ElectionCause, Limits};
@@ -14,12 +14,13 @@ const ALL: [ElectionCause; 5] = [
     ElectionCause::Alone,
 ];
 
-/// Commits are told at once: else `settle` lets time pass for all nodes, those too that are to be silent.
+/// Commit indexes are sent at once; otherwise `settle` would advance time for all nodes, including
+/// those that must stay silent.
 fn limits() -> Limits {
     Limits { news_ns: 0, ..Limits::default() }
 }
 
-/// What a node has campaigned for.
+/// A node's campaign counts, by cause.
 fn causes(cluster: &mut Cluster, n: u32) -> Vec<(ElectionCause, u64)> {
     let counted = cluster.machine(n).elections();
     ALL.iter().map(|cause| (*cause, counted.by(*cause))).filter(|(_, count)| *count > 0).collect()
@@ -42,7 +43,7 @@ fn campaign(cluster: &mut Cluster, n: u32) {
     cluster.settle(&[]);
 }
 
-/// Three nodes with clocks, the first of which leads and is counted on.
+/// Three nodes with clocks, of which the first leads and is supported.
 fn counted_on() -> Cluster {
     let mut cluster = Cluster::new(3, limits(), 1);
     cluster.has_clocks = true;

@@ -1,5 +1,5 @@
-//! A cluster of machines in memory: links that hold encoded parcels, logs with a durable prefix,
-//! and the invariants over all nodes. Nothing happens by itself: a script or a seed decides.
+//! An in-memory cluster of machines: links that hold encoded parcels, logs with a durable prefix,
+//! and cluster-wide invariants. A script or a seed drives every step.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -108,17 +108,17 @@ pub struct Node {
     pub machine: Option<Machine>,
     pub log: FakeLog,
     pub incarnation: u32,
-    /// Its hybrid clock; stamps of a former life are below.
+    /// Its hybrid clock, which stays above the timestamps issued before a restart.
     pub hlc: Timestamp,
     /// How far its physical clock is ahead of the slowest.
     pub ahead_ms: u64,
-    /// What was handed out to be applied and is not.
+    /// Indexes handed out to be applied, and not applied yet.
     pub to_apply: VecDeque<u64>,
-    /// What was applied, by index from 1.
+    /// The applied entries, by index from 1.
     pub applied: Vec<Entry>,
 }
 
-/// What the world saw; lines are what scripts print.
+/// The observed history of the cluster; scripts print its lines.
 #[derive(Default)]
 pub struct Seen {
     pub lines: Vec<String>,
@@ -132,7 +132,7 @@ pub struct Seen {
     /// The first and the last stamp that was read by lease in each term, and how many were.
     leases: Map<Term, (Timestamp, Timestamp)>,
     pub lease_reads: u64,
-    /// What a node's life counted on of each other.
+    /// The promise that each incarnation of a node held from each peer.
     held: Map<(u32, u32, u32), Promise>,
     pub proposals: Map<u64, (u64, Arc<[u8]>)>,
 }
@@ -145,7 +145,7 @@ pub struct Cluster {
     /// Pairs of nodes whose messages are lost.
     pub cuts: Vec<(u32, u32)>,
     pub seen: Seen,
-    /// Whether machines are told the time, so that they count on each other.
+    /// Whether machines are given the time, so that they exchange support.
     pub has_clocks: bool,
     /// Whether their releases read sums in heartbeats.
     pub reads_sums: bool,
@@ -311,7 +311,7 @@ impl Cluster {
         }
     }
 
-    /// Signs of life and parting words may leave while the clock may not be shown.
+    /// Liveness and step-down messages may be sent without a timestamp.
     fn shows_stamp(&self, parcel: &Parcel) -> bool {
         let needs_none = match parcel {
             Parcel::Group(m) => matches!(m.body, Body::Farewell { .. } | Body::Handover { .. }),
@@ -320,7 +320,8 @@ impl Cluster {
         !needs_none || self.stamp.is_multiple_of(2)
     }
 
-    /// What one node counts on, the other has not withdrawn, or its clock has passed it.
+    /// Checks that a promise that one node holds is withdrawn only after the giver's clock has
+    /// passed it.
     fn judge_promises(&mut self, n: u32) {
         let (id, incarnation) = (NodeId(n), self.node(n).incarnation);
         for other in self.nodes.iter().filter(|other| other.id != id) {
@@ -442,8 +443,8 @@ impl Cluster {
         }
     }
 
-    /// Syncs, delivers and applies everything, but for `held` nodes' syncs, until all is quiet and
-    /// stays so for as long as news may wait.
+    /// Syncs, delivers and applies everything, except the syncs of `held` nodes, until the cluster
+    /// stays idle for `news_ns`.
     pub fn settle(&mut self, held: &[u32]) {
         let mut has_waited = self.limits.news_ns == 0;
         for _ in 0..1_000 {
@@ -493,7 +494,8 @@ impl Seen {
         }
     }
 
-    /// It sees all that was acknowledged, and no other term was read by lease at its stamp.
+    /// Checks that a lease read sees all acknowledged writes and overlaps no other term's lease
+    /// reads.
     fn judge_lease(&mut self, applied: LogIndex, stamp: Timestamp, term: Term) {
         let newest = self.acknowledged;
         assert!(applied.0 >= newest, "stale lease: {applied}, acknowledged {newest}");

@@ -1,4 +1,4 @@
-//! A thousand groups on three nodes: what heartbeats say of those in which nothing happens.
+//! Tests of heartbeats for idle groups, with a thousand groups on three nodes.
 
 use phantom_base::{GroupId, LogIndex, Lsn, Map, Nanos, NodeId, ReplicaId, SeededRandom, Term};
 use phantom_base::{OFFSET_MAX_MS, Timestamp};

@@ -1,5 +1,5 @@
-//! Leases at the moment in which another may lead: leaders that sleep, and leaders that hand over,
-//! with clocks as far apart as they may be. Every read by lease is judged where it is made.
+//! Tests of leases while leadership changes, through paused leaders and leadership transfers, at
+//! maximum clock skew. Every lease read is checked as it happens.
 
 use phantom_base::{OFFSET_MAX_MS, Random, SeededRandom};
 use phantom_raft::{Limits, RoleName};
@@ -72,7 +72,7 @@ impl Run {
         panic!("nobody leads with a lease");
     }
 
-    /// The leader hears and says nothing, and does not know it: it goes on reading.
+    /// Cuts the leader off without its knowledge, while it keeps reading.
     fn sleep(&mut self) {
         let leader = self.led();
         self.cluster.cuts = (1..=self.nodes).map(|n| (leader, n)).collect();
@@ -83,7 +83,7 @@ impl Run {
         self.cluster.cuts.clear();
     }
 
-    /// The leader hands over, and what it and its heir say comes late.
+    /// Transfers leadership, delaying the messages of the leader and its target.
     fn hand_over(&mut self) {
         let (leader, now) = (self.led(), self.cluster.now);
         self.cluster.machine(leader).leave(now, GROUP).expect("another misses nothing");

@@ -1,7 +1,8 @@
-//! What a peer may say that cannot be true: it is refused, nothing changes, and the node goes on.
+//! Tests of message validation: an invalid message is refused, changes no state, and does not stop
+//! the node.
 //!
-//! Each of these is a message that a peer with a bug, or one that was given an old copy of its disk,
-//! would send in good faith. A node asserts its own rules and never a peer's.
+//! A peer with a bug, or one restored from an old copy of its disk, could send each of these. A
+//! node asserts only its own invariants, never a peer's.
 
 use phantom_base::{LogIndex, NodeId, ReplicaId, Term};
 use phantom_raft::{Body, Contradiction, Heartbeat, Limits, Line, Message, Parcel, Position};
@@ -9,7 +10,7 @@ use phantom_raft::{Body, Contradiction, Heartbeat, Limits, Line, Message, Parcel
 use crate::cluster::{Cluster, GROUP};
 use crate::rules::led;
 
-/// Says it to `to`, which must refuse it, change nothing by it, and serve on.
+/// Sends the parcel to `to`, which must refuse it, keep its state and keep serving.
 fn refused(cluster: &mut Cluster, from: u32, to: u32, parcel: Parcel) -> Contradiction {
     let (now, before) = (cluster.now, cluster.machine(to).status(GROUP));
     let said = cluster.machine(to).step(now, NodeId(from), parcel);
@@ -24,7 +25,7 @@ fn message(from: u32, to: u32, term: u64, body: Body) -> Parcel {
     Parcel::Group(Message { gid: GROUP, from, to, term: Term(term), body })
 }
 
-/// All that only a leader says, in the term in which node 1 leads.
+/// Every message that only a leader sends, in the term that node 1 leads.
 fn leaders_words() -> Vec<Body> {
     let (prev, commit) = (Position::default(), LogIndex(0));
     vec![

@@ -1,4 +1,5 @@
-//! The machine whole: scripts whose file name is the claim, and clusters under a seed.
+//! Tests of the whole machine: scripts whose file name is the claim, and seeded random
+//! clusters.
 
 mod causes;
 mod cluster;

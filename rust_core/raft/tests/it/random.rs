@@ -1,5 +1,6 @@
-//! Clusters under a seed: everything that may happen, in any order, and the invariants that must
-//! hold whatever happens. `PHANTOM_SEEDS` sets how many seeds run, `PHANTOM_SEED` runs one.
+//! Seeded random clusters: any fault in any order, checked against the invariants.
+//!
+//! `PHANTOM_SEEDS` sets how many seeds run; `PHANTOM_SEED` runs one.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ struct Chaos {
     repeat: u64,
     reorder: u64,
     crash: u64,
-    /// Leaders fall and rise all the time.
+    /// Leaders change constantly.
     stormy: bool,
 }
 
@@ -117,7 +118,7 @@ impl Chaos {
         }
     }
 
-    /// A clock steps forward, so far that the others still believe it.
+    /// Steps a clock forward, within the offset that peers accept.
     fn step_clock(&mut self, n: u32) {
         if self.random.one_in(4) {
             let ahead_ms = self.random.below(OFFSET_MAX_MS);
@@ -126,7 +127,8 @@ impl Chaos {
         }
     }
 
-    /// Two stand in one term, and a voter crashes between them: it must not have two votes.
+    /// Two candidates campaign in one term, and a voter crashes in between: it must not vote
+    /// twice.
     fn rivals(&mut self) {
         let (one, other, voter) = (self.any_node(), self.any_node(), self.any_node());
         if one == other || one == voter || other == voter {

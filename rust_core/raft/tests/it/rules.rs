@@ -1,4 +1,4 @@
-//! Refusals, batching and bounds: what scripts of one group do not show.
+//! Tests of refusals, batching and limits, which the scripts do not cover.
 
 use phantom_base::{
     GroupId, LogIndex, Lsn, NodeId, ReplicaId, SeededRandom, Term, Timestamp, marks,
@@ -44,7 +44,7 @@ fn applied(cluster: &mut Cluster, n: u32) -> usize {
     cluster.node(n).applied.len()
 }
 
-/// Lets all happen that needs no time.
+/// Settles the cluster without advancing time.
 fn hurry(cluster: &mut Cluster) {
     let news_ns = std::mem::take(&mut cluster.limits.news_ns);
     cluster.settle(&[]);
@@ -142,8 +142,8 @@ fn a_campaign_refuses_the_barriers_that_its_former_leader_was_asked_for() {
     assert_eq!(answers, [(8, refused)], "nobody would ask again for it");
 }
 
-/// The same entry may come twice, with another's in between. What the disk keeps of the first is
-/// no promise: a crash may keep the one in between as well, and not the second.
+/// An entry may arrive twice, with another leader's in between. Syncing the first copy
+/// guarantees nothing: a crash may keep the entry in between and lose the second copy.
 #[test]
 fn an_entry_that_was_cut_and_comes_again_is_durable_only_with_its_second_record() {
     let member = |n| Member { node: NodeId(n), replica: ReplicaId(n) };
@@ -176,7 +176,7 @@ fn an_entry_that_was_cut_and_comes_again_is_durable_only_with_its_second_record(
     }
 }
 
-/// R9: what was meant for, or comes from, another replica of the group.
+/// Messages for or from another replica id of the group are dropped.
 #[test]
 fn messages_of_another_replica_change_nothing() {
     let mut cluster = led(3, Limits::default());

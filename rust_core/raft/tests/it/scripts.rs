@@ -16,7 +16,7 @@
 //! large n BYTES               proposes an entry of that size
 //! clocks                      machines are told the time; ahead n MS lets a clock step forward
 //! lease n                     a read by lease; silent n yes|no: its disk is late, it asks nobody
-//! room n none|short|enough    what is left on its disk; heirs n says who could lead instead
+//! room n none|short|enough    its free space level; `heirs n` shows the transfer targets
 //! ```
 
 use std::fmt::Write as _;
