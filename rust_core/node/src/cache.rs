@@ -29,7 +29,7 @@ impl<K, V> Weighter<K, (V, u64)> for StoredWeight {
     }
 }
 
-/// Values by their keys.
+/// A cache of bounded size.
 pub struct Cache<K, V> {
     bounds: Bounds,
     entries: unsync::Cache<K, (V, u64), StoredWeight, BuildHasherDefault<Xxh3Default>>,

@@ -1,8 +1,8 @@
-//! A node's own name before it is a member of a cluster: 16 random bytes, kept in its directory.
+//! A node's identity before it joins a cluster: 16 random bytes, stored in its data directory.
 //!
-//! A formation names its members by these, so that a wiped disk is a new node and not an old one
-//! without its votes. The file `candidate` is written once and never changed. A directory that holds
-//! what no node puts there is somebody else's, and is refused.
+//! A formation identifies its members by these names, so a wiped disk is a new node rather than an
+//! old one that has lost its votes. The file `candidate` is written once and never changed. A
+//! directory that contains foreign files is refused.
 //!
 //! ```text
 //! candidate   magic 8 | name 16 | crc32c u32 (little endian, over all before it)
@@ -21,7 +21,7 @@ const BYTES: usize = 28;
 /// The name of a node.
 pub type Name = [u8; 16];
 
-/// The name that a directory has, or `fresh` from now on; durable on return.
+/// Returns the name stored in a directory, or durably stores and returns `fresh`.
 ///
 /// # Errors
 /// Those of the file layer; `InvalidData` for a file that is damaged, `PermissionDenied` for a
@@ -48,7 +48,7 @@ pub fn claim(fs: &Arc<dyn Vfs>, dir: &Path, fresh: Name) -> io::Result<Name> {
     }
 }
 
-/// Lets nobody else into a node's directory; whether it is there.
+/// Restricts a node's directory to its owner, and returns whether it exists.
 ///
 /// # Errors
 /// `PermissionDenied` for one that others own or may write to.
@@ -60,8 +60,7 @@ pub fn guard(fs: &Arc<dyn Vfs>, dir: &Path) -> io::Result<bool> {
     }
 }
 
-/// What a node that was ended in the middle of its formation may have left, and what comes with a
-/// file system.
+/// Whether a file may be left from an interrupted formation, or belongs to the file system.
 fn may_be_there(name: &str) -> bool {
     const NAMES: [&str; 6] = [FILE, "LOCK", "CURRENT", "log", "tables", "lost+found"];
     NAMES.contains(&name)

@@ -1,4 +1,4 @@
-//! Rows of a result on their way between nodes: column by column, as workers have them.
+//! The columnar encoding of result rows between nodes, which matches the workers' batches.
 //!
 //! ```text
 //! rows      column after column, each of as many values as the message says
@@ -8,8 +8,8 @@
 //!           others: each its length u32 and PostgreSQL's binary
 //! ```
 //!
-//! Little endian, but for PostgreSQL's binary. What stands under a NULL means nothing. Types are not
-//! told: both sides have the query.
+//! Little endian, except for PostgreSQL's binary format. The value under a NULL is meaningless.
+//! Types are not sent, because both sides have the query.
 
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result};

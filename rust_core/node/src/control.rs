@@ -1,4 +1,4 @@
-//! What the control plane asks and is told, as CBOR: settings, identity, status, counters, rows.
+//! The CBOR formats shared with the control plane: settings, identity, status, counters and rows.
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Nanos, NodeId, sqlstate};
@@ -13,7 +13,7 @@ pub(crate) const WRITES: &str = "a Vec takes every write";
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
 type Read<T> = Result<T, minicbor::decode::Error>;
 
-/// What a node is opened with.
+/// The settings with which a node is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSettings {
     /// All memory of the engine, in bytes.
@@ -22,20 +22,20 @@ pub struct NodeSettings {
     pub cores: usize,
     /// Sessions that it serves at once.
     pub sessions_max: usize,
-    /// Memory of all that statements hold, in bytes.
+    /// The memory limit of all statements together, in bytes.
     pub sql_memory_bytes: usize,
-    /// Statements that take so long are told of; none are for 0.
+    /// Statements that take this long are reported; 0 disables that.
     pub slow_statement_ns: Nanos,
-    /// How far apart nodes are.
+    /// The network profile.
     pub network: Network,
-    /// How long versions are kept that no running read wants.
+    /// How long old versions are kept when no running read needs them.
     pub keep_versions_ns: Nanos,
-    /// How much a transaction writes before that goes into its group at once, in bytes.
+    /// The size in bytes from which a transaction's writes go to its group as intents before
+    /// commit.
     pub intents_from_bytes: usize,
 }
 
-/// Reads that have a timestamp and have not begun to look are milliseconds old, unless the process was
-/// stopped for a while.
+/// A read starts within milliseconds of getting its timestamp, unless the process was paused.
 const KEEP_VERSIONS_NS: Nanos = 60_000_000_000;
 
 /// A transaction that writes less is one entry.
@@ -87,7 +87,7 @@ pub fn decode_formation(bytes: &[u8]) -> Result<Formation, Error> {
     read().map_err(|error| invalid("formation", &error))
 }
 
-/// Writes [cluster, node, incarnation, [[node, name, address]..], charter].
+/// Writes [cluster, node, incarnation, [[node, name, address]..], bootstrap record].
 pub fn encode_identity(formation: &Formation, incarnation: u32, charter: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
@@ -210,7 +210,7 @@ pub fn encode_disk(disk: &DiskReport) -> Vec<u8> {
     bytes
 }
 
-/// What happened to the clock: ["clock", what, ms].
+/// Writes a clock event: ["clock", kind, ms].
 pub fn encode_clock(news: ClockNews) -> Vec<u8> {
     let (what, ns) = match news {
         ClockNews::Waits { wait_ns } => ("waits", wait_ns),
@@ -308,7 +308,7 @@ fn read_key(input: &mut Decoder<'_>) -> Read<Vec<u8>> {
     Ok(key)
 }
 
-/// Writes [true, value] for what went well.
+/// Writes [true, value] for a success.
 pub fn encode_ok(write: impl FnOnce(&mut Encoder<&mut Vec<u8>>) -> Written) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
@@ -327,7 +327,7 @@ pub fn encode_bytes(bytes: &[u8]) -> Vec<u8> {
     encode_ok(|out| out.bytes(bytes).map(|_| ()))
 }
 
-/// Writes [2, [SQLSTATE, message, hint]]: the answer to a session's event that nobody carries out.
+/// Writes [2, [SQLSTATE, message, hint]]: the answer to a session's event that has no handler.
 pub fn encode_unanswered(error: &Error) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);

@@ -1,17 +1,20 @@
-//! NodeCore: storage, replication, requests and sessions of one node behind one object.
+//! The storage, replication, requests and sessions of one node, behind `NodeCore`.
 //!
-//! - `replication` joins the Raft machine, the log, the engine and the clock: groups of replicas
-//!   whose committed entries are applied here.
-//! - Above it stand `leader`, the work at one group that this node leads; `gateway`, the statements of
-//!   this node that leaders carry out; and `session`, its clients. Each knows those below it alone.
+//! - `replication` combines the Raft machine, the log, the engine and the clock, and applies
+//!   committed entries.
+//! - Above it are `leader`, which executes requests in a group that this node leads; `gateway`,
+//!   which routes this node's statements to leaders; and `session`, which serves clients. Each
+//!   depends only on the layers below it.
 //! - `span` runs statements over several groups, and `commit` commits transactions across them.
-//! - `core` moves them all. `catalog` is what this node has applied of tables. `health` is what balancers
-//!   are told.
-//! - `frame`, `link` and `columns` are the bytes between nodes; `runtime` is the threads, or, in a
-//!   simulation, the queues of jobs in their place.
+//! - `core` drives them all. `catalog` holds the applied table descriptors. `health` answers load
+//!   balancers.
+//! - `frame`, `link` and `columns` carry bytes between nodes. `runtime` provides the worker
+//!   threads, or job queues in their place in a simulation.
 
-/// What this release can read that the first could not, a bit each; part of every handshake. Nothing
-/// of it is proposed before all members have named it.
+/// The feature bits that this release supports beyond the first release.
+///
+/// They are sent in every handshake. An entry that needs a feature is proposed only after all
+/// members have announced it.
 ///
 /// ```text
 /// 1    promises between nodes, and leases that rest on them
@@ -25,7 +28,7 @@
 /// 128  databases beside the first, whose schemas have its number behind their names
 /// 256  statements that find out what is in a table
 /// 512  writes for the leader of one term alone, and the question whether one has committed
-/// 1024 answers to heartbeats that tell of a full disk which still takes what makes room
+/// 1024 answers to heartbeats that tell of a full disk which still accepts removals
 /// 2048 word to a leader that a transaction has gone back to a savepoint
 /// 4096 tables with columns of `pg_lsn`; control messages of availability (`NodeReport`, `HandOver`)
 /// 8192 writers hold schema keys in SHARE mode, so that LOCK TABLE can keep them out
@@ -47,29 +50,29 @@ pub const FEATURES: u64 = 1
     | TABLE_LOCKS
     | SHARDS;
 
-/// The second of them.
+/// Feature bit: heartbeats summarise idle groups.
 const SUMS: u64 = 2;
-/// The third.
+/// Feature bit: intents, for transactions that are too large for one entry.
 const INTENTS: u64 = 4;
-/// The fourth.
+/// Feature bit: expression indexes and partial indexes.
 const FORMULAS: u64 = 8;
-/// The fifth.
+/// Feature bit: enumerated types.
 const ENUMERATIONS: u64 = 16;
-/// The sixth.
+/// Feature bit: further foreign key options, and NOT VALID constraints.
 const CONSTRAINTS: u64 = 32;
-/// The seventh.
+/// Feature bit: idempotency keys.
 const OUTCOMES: u64 = 64;
-/// The eighth.
+/// Feature bit: more than one database.
 const DATABASES: u64 = 128;
-/// The ninth.
+/// Feature bit: statements that collect table statistics.
 const ANALYSES: u64 = 256;
-/// The tenth.
+/// Feature bit: writes bound to one term, and queries for their outcome.
 const TERMS: u64 = 512;
-/// The eleventh.
+/// Feature bit: a full disk can report that it still accepts entries that free space.
 const REMOVALS: u64 = 1024;
-/// The twelfth.
+/// Feature bit: leaders are notified of ROLLBACK TO a savepoint.
 const SAVEPOINTS: u64 = 2048;
-/// The thirteenth.
+/// Feature bit: `pg_lsn` columns and availability control messages.
 const LSNS: u64 = 4096;
 /// Feature bit: leaders make writers wait for LOCK TABLE in its SHARE and EXCLUSIVE modes.
 const TABLE_LOCKS: u64 = 8192;

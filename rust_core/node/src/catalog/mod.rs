@@ -1,12 +1,13 @@
-//! The catalog as this node has applied it, and where rows are.
+//! The catalog as this node has applied it, and the placement of rows in groups.
 //!
-//! Descriptors are rows of the first colocation set, schema keys rows of each set. The apply worker
-//! tells `CatalogWatcher` of every batch; it decodes what concerns the catalog and puts a new snapshot
-//! in place before any proposal of that batch is answered. Readers take the snapshot of the moment and
-//! keep it as long as they like.
+//! Descriptors are rows of the first colocation set; every set has its own schema keys. The apply
+//! worker passes each batch to `CatalogWatcher`, which decodes the catalog changes and publishes a
+//! new snapshot before any proposal of that batch is answered. Readers may keep a snapshot as long
+//! as they like.
 //!
-//! Release 0.1 had its descriptors in the system group. They are not moved: one holds as long as the
-//! schema key of its table says its version, and no longer once the table is changed or dropped.
+//! Release 0.1 stored descriptors in the system group. They are not migrated: each stays valid
+//! while its table's schema key has the same version, that is, until the table is altered or
+//! dropped.
 
 mod former;
 mod own;
@@ -36,10 +37,10 @@ pub use placement::{Placement, SYSTEM_SET};
 
 const _: () = assert!(RelationId::STATISTICS.number == STATISTICS, "both crates mean one relation");
 
-/// What is known of tables, by their OIDs; `None` is nothing any more.
+/// Changes of table statistics, by OID; `None` removes them.
 pub type KnownTables = Vec<(u32, Option<Arc<Statistics>>)>;
 
-/// The newest applied catalog, shared between the apply worker and whoever binds.
+/// The newest applied catalog, shared between the apply worker and the binders.
 #[derive(Clone, Default)]
 pub struct Catalog {
     shown: Arc<RwLock<Shown>>,
@@ -53,12 +54,12 @@ pub struct Catalog {
     placement: Arc<RwLock<Placement>>,
     /// Set when a range of shards is applied, until the control plane has been notified.
     has_new_ranges: Arc<AtomicBool>,
-    /// What has the rows, once they are read.
+    /// The storage engine, once the catalog is loaded.
     engine: Arc<OnceLock<Arc<Engine>>>,
 }
 
-/// What is applied: all of it, and as it is seen from databases, once somebody was there. While there is only
-/// one, that is the same.
+/// The whole applied catalog, and a lazily built view per database. With one database no view is
+/// needed.
 #[derive(Clone, Default)]
 struct Shown {
     all: Arc<CatalogSnapshot>,
@@ -85,7 +86,7 @@ impl Sizes for Catalog {
         let catalog = self.snapshot();
         let Some(table) = catalog.table_by_oid(oid) else {
             let Some((table, index)) = catalog.index_by_oid(oid) else {
-                // That of a primary key is its table.
+                // A primary key has no storage apart from its table.
                 return catalog.name(oid).map(|_| 0);
             };
             let own = part == Part::Own;
@@ -225,12 +226,12 @@ impl Catalog {
         bytes.and_then(Result::ok).unwrap_or_default()
     }
 
-    /// The snapshot of this moment: all that there is, whichever database has it.
+    /// The current snapshot, across all databases.
     pub fn snapshot(&self) -> Arc<CatalogSnapshot> {
         Arc::clone(&self.shown.read().all)
     }
 
-    /// The same as somebody sees it who is in a database; `None` is the first.
+    /// The current snapshot as seen from a database; `None` is the first database.
     pub fn of_database(&self, database: Option<u32>) -> Arc<CatalogSnapshot> {
         let database = database.unwrap_or(FIRST_DATABASE);
         let shown = self.shown.read();
@@ -246,7 +247,7 @@ impl Catalog {
         Arc::clone(seen)
     }
 
-    /// This, with the names that a database has; `None` is the first.
+    /// A handle that resolves names in a database; `None` is the first database.
     pub fn in_database(&self, database: Option<u32>) -> Self {
         Self { database, ..self.clone() }
     }
@@ -260,8 +261,8 @@ impl Catalog {
         self.shown.read().all.version()
     }
 
-    /// The descriptor version that a table's schema key in a set says, for a transaction that has
-    /// written `own` there; `None` if there is no such key.
+    /// The descriptor version in a table's schema key in a set, as seen by a transaction with the
+    /// writes `own`; `None` if there is no such key.
     pub fn schema_version(&self, set: u32, oid: u32, own: &Overlay) -> Option<u32> {
         let written =
             (!own.is_empty()).then(|| own.get(&RelationId::schema(set).key(&number_key(oid))));
@@ -272,7 +273,7 @@ impl Catalog {
         }
     }
 
-    /// Says where rows are from now on.
+    /// Sets the placement of rows.
     pub fn place(&self, placement: Placement) {
         *self.placement.write() = placement;
     }
@@ -288,13 +289,13 @@ impl Catalog {
         self.group_of(RelationId::TABLES.set).expect("a formation has a group for it")
     }
 
-    /// Where rows are, as CBOR.
+    /// The placement as CBOR.
     pub fn encode_placement(&self) -> Vec<u8> {
         self.placement.read().encode()
     }
 
-    /// Reads what the engine holds; once, between open and the first batch. Where rows are has been
-    /// said before.
+    /// Loads the catalog from the engine. Call once, after `place` and before the first batch is
+    /// applied.
     ///
     /// # Errors
     /// `XX001` for rows that do not decode.
@@ -358,7 +359,7 @@ impl Catalog {
         self.schema.lock().insert(oid, version);
     }
 
-    /// What the apply worker tells.
+    /// The observer through which the apply worker updates this catalog.
     pub fn watcher(&self) -> Box<dyn Observer> {
         Box::new(CatalogWatcher { catalog: self.clone() })
     }
@@ -405,7 +406,7 @@ impl Observer for CatalogWatcher {
             } else if relation == placement::SHARD_RANGES {
                 self.catalog.has_new_ranges.store(true, Ordering::Relaxed);
             } else if relation == RelationId::STATISTICS {
-                // What cannot be read is not known: nothing rests on it.
+                // Unreadable statistics are ignored: correctness does not depend on them.
                 let statistics = row.and_then(|row| Statistics::decode(row).ok()?);
                 known.extend(key_number(columns).map(|oid| (oid, statistics.map(Arc::new))));
             } else if relation.set > FIRST_SET && relation == RelationId::schema(relation.set) {
@@ -478,7 +479,7 @@ pub(crate) fn name_key(schema: &str, name: &str) -> Vec<u8> {
 
 /// The number that `number_key` made a key of; `None` for any other key.
 fn key_number(columns: &[u8]) -> Option<u32> {
-    // As few bytes as tell the number stand behind their count; the way back is checked.
+    // The key is a length and the number's significant bytes; re-encoding verifies it.
     let (_, bytes) = columns.split_first()?;
     if bytes.len() > 8 {
         return None;

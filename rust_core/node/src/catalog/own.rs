@@ -1,5 +1,7 @@
-//! The catalog as a transaction sees it that has changed schemas: what it has written lies over what is
-//! applied, as its rows lie over those of others. Its gateway sees it so, and the leader of its rows.
+//! The catalog as seen by a transaction that has changed schemas.
+//!
+//! The transaction's own descriptors overlay the applied ones, just as its rows overlay committed
+//! rows. Both its gateway and the leader of its rows use this view.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
@@ -10,10 +12,10 @@ use phantom_sql::statistics::{Known, Statistics};
 
 use super::{Catalog, KnownTables, key_number};
 
-/// Descriptors that a transaction has written, by OID; `None` is what it has dropped.
+/// The descriptors that a transaction has written, by OID; `None` marks a dropped object.
 pub type OwnObjects = Vec<(u32, Option<Object>)>;
 
-/// What a transaction has changed of the catalog.
+/// The descriptors that a transaction has written or dropped.
 ///
 /// # Errors
 /// `XX001` for rows that no replica could apply.
@@ -33,7 +35,7 @@ pub fn own_objects(own: &Overlay) -> Result<OwnObjects> {
     .collect()
 }
 
-/// What a transaction has found out about tables.
+/// The table statistics that a transaction has written.
 pub fn own_statistics(own: &Overlay) -> KnownTables {
     let relation = RelationId::STATISTICS;
     let rows = own.span(&relation.prefix(), &relation.end());
@@ -45,13 +47,13 @@ pub fn own_statistics(own: &Overlay) -> KnownTables {
     known.collect()
 }
 
-/// Changes as somebody sees them who is in a database.
+/// The changes as seen from a database.
 pub fn seen_from(database: u32, changes: &OwnObjects) -> OwnObjects {
     let seen = |object: &Object| object.clone().seen_from(database);
     changes.iter().map(|(oid, object)| (*oid, object.as_ref().and_then(seen))).collect()
 }
 
-/// A catalog under what a transaction has changed of it.
+/// Overlays a transaction's changes on a catalog snapshot.
 fn with_own(
     applied: Arc<CatalogSnapshot>,
     changed: OwnObjects,
@@ -65,8 +67,8 @@ fn with_own(
 }
 
 impl Catalog {
-    /// The catalog as a transaction sees it that has written this, in a database or in the first; its version
-    /// means nothing.
+    /// The catalog as seen by a transaction with the writes `own`, from `database` or else the
+    /// first database. The snapshot's version is meaningless.
     ///
     /// # Errors
     /// Those of `own_objects`.
@@ -76,7 +78,7 @@ impl Catalog {
         Ok(with_own(applied, changed, own))
     }
 
-    /// The same of all databases.
+    /// Like `seen_by`, across all databases.
     ///
     /// # Errors
     /// Those of `own_objects`.
@@ -85,7 +87,8 @@ impl Catalog {
         Ok(with_own(applied, changed, own))
     }
 
-    /// What is known of the tables of a statement whose transaction has written this.
+    /// The statistics and sizes of a statement's tables, as seen by a transaction with the writes
+    /// `own`.
     pub fn known(&self, tables: &[Arc<Table>], own: &Overlay) -> Vec<Option<Known>> {
         let (mut catalog, own) = (self.snapshot(), own_statistics(own));
         if !own.is_empty() {

@@ -11,7 +11,7 @@ use phantom_sql::catalog::{Distribution, FIRST_DATABASE, FIRST_SHARD_SET, Table}
 
 use super::Catalog;
 
-/// The set of what no table's descriptor names: nodes and the catalog itself.
+/// The set of system rows, which belong to no table descriptor.
 pub const SYSTEM_SET: u32 = 0;
 /// The ranges of sets that are allocated for shards, by their first set.
 pub(super) const SHARD_RANGES: RelationId = RelationId { set: SYSTEM_SET, number: 21 };

@@ -1,5 +1,7 @@
-//! Which keys no descriptor names: what lies there is of tables and indexes that were dropped, or of whose
-//! making nothing came. Numbers of relations are never used again.
+//! Finds the key spans that no descriptor refers to, for garbage collection.
+//!
+//! They hold rows of dropped tables and indexes, or of ones whose creation failed. Relation numbers
+//! are never reused.
 
 use phantom_base::{Map, Result, Set};
 use phantom_lsm::KeySpan;
@@ -10,13 +12,14 @@ use phantom_sql::catalog::{FIRST_USER_OID, Object};
 use super::{Catalog, number_key, schema_row};
 
 impl Catalog {
-    /// The spans of a colocation set's rows that no descriptor names. `oldest` sees the catalog's group as it
-    /// was at some timestamp, `newest` the system's group as it is: release 0.1 had its descriptors there, and
-    /// nobody has written them since. That group may still be replaying its log, so a schema key without any
-    /// descriptor keeps its table's rows.
+    /// The spans of a colocation set that no descriptor refers to.
+    ///
+    /// `oldest` reads the catalog's group at some past timestamp. `newest` reads the current system
+    /// group, where release 0.1 stored descriptors that have not been written since. That group may
+    /// still be replaying its log, so a schema key without any descriptor keeps its table's rows.
     ///
     /// # Errors
-    /// `XX001` for rows that do not decode: then nobody knows.
+    /// `XX001` for rows that do not decode.
     pub fn unnamed(set: u32, oldest: &Reader, newest: &Reader) -> Result<Vec<KeySpan>> {
         let versions = schema_versions(set, oldest)?;
         let mut named = Vec::new();

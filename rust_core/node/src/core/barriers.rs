@@ -1,8 +1,8 @@
-//! Barriers that the node asks for on its own account, not for a request at a group.
+//! Read barriers that the node core requests itself, rather than a group's leader.
 //!
-//! The control plane wants some, to know that what it reads is the newest; sessions want some of the
-//! catalog's group. A barrier without a leader is asked for again until it is given up. What became
-//! of one comes out of `next_ended`, together with what it was for; nothing here acts on it.
+//! The control plane uses them for up-to-date reads, and sessions for an up-to-date catalog. While
+//! a group has no leader, a barrier is retried until its deadline. `next_ended` returns each
+//! outcome with its purpose, and the caller acts on it.
 
 use std::collections::VecDeque;
 
@@ -16,18 +16,18 @@ use crate::session::CatalogWait;
 
 /// Tokens of these barriers begin here; requests have theirs below.
 const FIRST: u64 = 1 << 61;
-/// How soon a barrier without a leader is asked for again.
+/// The retry interval of a barrier while its group has no leader.
 pub const ASK_AGAIN_NS: Nanos = 20_000_000;
 
-/// Who waits for a barrier.
+/// The reason for a barrier.
 pub enum Purpose {
     /// The control plane, which knows it by this token.
     Control(u64),
-    /// Sessions that want the newest catalog.
+    /// Sessions that need the newest catalog.
     Catalog(CatalogWait),
     /// A request at a group that this node leads, which was bound to a newer catalog.
     Request(GroupId, RequestId),
-    /// A request that reads the group's replica here, which wanted it new at this time.
+    /// A read of the group's local replica, which must be up to date as of this time.
     Replica(GroupId, RequestId, Nanos),
 }
 
@@ -88,7 +88,7 @@ impl OwnBarriers {
         }
     }
 
-    /// Asks again for those that found no leader, or gives them up.
+    /// Retries the barriers that found no leader, or fails them after their deadline.
     pub fn ask_again(&mut self, replication: &mut Replication, now: Nanos) {
         for token in std::mem::take(&mut self.again) {
             let Some(barrier) = self.open.get(&token) else { continue };
@@ -102,7 +102,7 @@ impl OwnBarriers {
         }
     }
 
-    /// Whether some are to be asked for again.
+    /// Whether any barrier awaits a retry.
     pub fn has_waiting(&self) -> bool {
         !self.again.is_empty()
     }
@@ -120,7 +120,7 @@ impl OwnBarriers {
         self.ended.push_back((barrier.purpose, result));
     }
 
-    /// Whoever waited for a barrier that has ended, and how it did.
+    /// Takes the purpose and outcome of the next finished barrier.
     pub fn next_ended(&mut self) -> Option<(Purpose, Result<(), Error>)> {
         self.ended.pop_front()
     }

@@ -1,4 +1,5 @@
-//! What gateways and leaders may ask of replication, and what they are told when it refuses.
+//! Adapts `Replication` to the traits that gateways and leaders use, and translates its
+//! refusals.
 
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Term, Timestamp};
 
@@ -74,7 +75,7 @@ impl gateway::Leaders for Replication {
     }
 }
 
-/// Why replication did not take what a request of a group asked.
+/// Translates a refusal of replication into the one that a group's request receives.
 pub fn refusal(replication: &mut Replication, group: GroupId, refused: Refused) -> Refusal {
     match refused {
         Refused::Starting

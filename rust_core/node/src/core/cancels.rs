@@ -1,8 +1,7 @@
-//! Cancellations between nodes: a client may send its own to any of them.
+//! Forwards query cancellations between nodes, since a client may send one to any node.
 //!
-//! The pid that a client was given names its session and the session's node. A cancellation that comes
-//! to another node goes on to that one, as a message among those of the control planes, which former
-//! releases read as well:
+//! A client's pid identifies its session and that session's node. A cancellation is forwarded there
+//! as a control plane message, which older releases also understand:
 //!
 //! ```text
 //! [7, pid, secret]     CBOR; whatever follows in the array is of a newer release
@@ -10,8 +9,8 @@
 //!                      `pg_terminate_backend` where that is true
 //! ```
 //!
-//! It is lost if the node is away: its sessions are too. Whether the secret is right is said there, and
-//! whoever is told by another node tells nobody.
+//! If that node is down, the message is lost along with its sessions. The receiving node checks the
+//! secret, and never forwards the message again.
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::NodeId;
@@ -26,7 +25,7 @@ use crate::link::STREAM_CONTROL;
 const TAG: u8 = 7;
 
 impl NodeCore {
-    /// Sends on what clients want to be cancelled elsewhere; whether there was anything.
+    /// Forwards cancellations for sessions on other nodes; returns whether there were any.
     pub(super) fn send_cancels(&mut self) -> bool {
         let cancels = self.sessions.take_cancels();
         for (node, session) in &cancels {
@@ -42,7 +41,7 @@ impl NodeCore {
         !cancels.is_empty() || !signals.is_empty()
     }
 
-    /// Takes a message of a peer's control plane, if it is a cancellation: whether it was.
+    /// Handles a peer's control plane message if it is a cancellation, and returns whether it was.
     pub(super) fn take_cancel(&mut self, message: &[u8]) -> bool {
         let Some((Identity { pid, secret }, signal)) = decode(message) else { return false };
         match signal {
@@ -75,8 +74,8 @@ fn encode_signal(pid: u32, ends: bool) -> Vec<u8> {
     bytes
 }
 
-/// Reads one, and whether it ends a session, if a session sends it; nothing if it is another message, or
-/// none at all.
+/// Decodes a cancellation and, if a session sent it, whether it terminates its target. `None` for
+/// any other bytes.
 fn decode(message: &[u8]) -> Option<(Identity, Option<bool>)> {
     let mut input = Decoder::new(message);
     let fields = input.array().ok()??;

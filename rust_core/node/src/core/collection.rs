@@ -1,10 +1,13 @@
-//! Garbage collection: tells the engine from time to time which old versions, dropped rows and expired
-//! idempotency keys compactions may leave out, and forgets aborted intents once they are gone.
+//! Garbage collection of old versions, dropped rows, expired idempotency keys and aborted intents.
 //!
-//! Old versions lie at or below the horizon. Dropped rows are those that no descriptor names at the oldest
-//! possible read. A worker searches for them, and the horizon does not move until it has finished. Rows that are
-//! named later were written later, or are intents, which are not collected before every read sees them.
-//! Collection sets no timer: an idle node has nothing to collect.
+//! The node periodically tells the engine which of them compactions may discard, and forgets
+//! aborted intents once they are gone.
+//!
+//! Old versions lie at or below the horizon. Dropped rows are those that no descriptor refers to at
+//! the oldest possible read. A worker searches for them, and the horizon does not move until it has
+//! finished. Rows that a later descriptor refers to were written later, or are intents, which are
+//! not collected before every read sees them. Collection sets no timer: an idle node has nothing to
+//! collect.
 
 use std::sync::OnceLock;
 
@@ -42,7 +45,7 @@ pub struct Collection {
 }
 
 impl Collection {
-    /// Keeps versions for so long though no running read wants them.
+    /// Keeps old versions for `keep_ns`, even if no running read needs them.
     pub fn new(keep_ns: Nanos) -> Self {
         let catalog = (0, Timestamp::MIN);
         Self { keep_ns, next: 0, catalog, dropped: Map::new(), search: None, void: Map::new() }
@@ -50,14 +53,14 @@ impl Collection {
 }
 
 impl NodeCore {
-    /// Moves the horizon, if that is due.
+    /// Advances the garbage collection horizon, if that is due.
     pub(super) fn collect(&mut self, now: Nanos) {
         if now < self.collection.next {
             return;
         }
         self.collection.next = now + self.collection.keep_ns / MOVES;
         if self.replication.disk().is_short() {
-            // Deletes make room once they are in tables, and nothing else fills the memtable now.
+            // Deletes free space only once flushed, and no other writes fill the memtable now.
             self.replication.flush();
         }
         if !self.take_search() {

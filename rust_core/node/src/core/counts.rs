@@ -1,4 +1,4 @@
-//! What a node has counted and measured, for `/metrics` and the control plane.
+//! The node's counters and histograms, for `/metrics` and the control plane.
 
 use phantom_base::{Histogram, Map, Nanos};
 use phantom_raft::ElectionCause;
@@ -75,8 +75,8 @@ impl NodeCore {
         ])
     }
 
-    /// What is no single number, as CBOR: [how long statements took, how long the log took to be durable,
-    /// {SQLSTATE: errors}]. Durations are [[[bound in ns or null, how many took at most that]..], their sum in ns].
+    /// Histograms and error counts as CBOR: [statement latency, log sync latency, {SQLSTATE:
+    /// errors}]. A latency is [[[bound in ns or null, count at or below it]..], sum in ns].
     pub fn distributions(&self) -> Vec<u8> {
         let shown = |it: &Histogram| (it.buckets().collect::<Vec<_>>(), it.sum_ns());
         let (tally, syncs) = (self.sessions.tally(), self.replication.engine().log().syncs());

@@ -1,5 +1,6 @@
-//! The leaders of the groups that this node leads, by group; they come with leadership and go when
-//! nothing of it is left.
+//! The `GroupLeader` of each group that this node leads.
+//!
+//! One is created with leadership or for a follower read, and removed once it is idle.
 
 use std::collections::VecDeque;
 
@@ -11,7 +12,7 @@ use crate::leader::work::{Fragment, Origin};
 use crate::leader::{Context, Effect, GroupLeader, Input, Replica, RequestId, Shared, Worked};
 use crate::runtime::Mailbox;
 
-/// What a worker posts.
+/// A worker's result, with its group and request.
 pub type Posted = (GroupId, RequestId, Worked);
 
 /// All leaders of a node.
@@ -19,7 +20,7 @@ pub struct Leaders {
     groups: Map<GroupId, GroupLeader>,
     shared: Shared,
     effects: VecDeque<Effect>,
-    /// What workers have come to.
+    /// The workers' results.
     pub worked: Mailbox<Posted>,
 }
 
@@ -72,7 +73,7 @@ impl Leaders {
         let shared = &mut self.shared;
         let mut context = Context { shared, replica, effects: &mut self.effects };
         let Some(leader) = self.groups.get_mut(&group) else {
-            // What is for requests is of some that have ended.
+            // Any other input belongs to a request that has already ended.
             if let Input::Run(origin, _) = input {
                 context.not_leader(group, origin);
             }
@@ -84,7 +85,7 @@ impl Leaders {
         }
     }
 
-    /// The group at which a gateway of another node has a request: its messages do not say.
+    /// Finds the group of a remote gateway's request, which its later messages do not name.
     pub fn group_of(&self, origin: Origin) -> Option<GroupId> {
         self.groups.iter().find(|(_, leader)| leader.has(origin)).map(|(group, _)| *group)
     }
@@ -99,12 +100,12 @@ impl Leaders {
         }
     }
 
-    /// When time alone makes a difference again.
+    /// The earliest deadline of any leader.
     pub fn next_deadline(&self) -> Option<Nanos> {
         self.groups.values().filter_map(GroupLeader::next_deadline).min()
     }
 
-    /// Lets those go that wait for locks no longer.
+    /// Ends the lock waits that have timed out.
     pub fn look_at_time(&mut self, replica: &mut dyn Replica, now: Nanos) {
         let is_due = |leader: &GroupLeader| leader.next_deadline().is_some_and(|at| at <= now);
         let due = self.groups.iter().filter(|(_, leader)| is_due(leader));
@@ -113,8 +114,8 @@ impl Leaders {
         }
     }
 
-    /// Lets writes look again for which the clock had no stamp, once it has some: they may have to ask a
-    /// worker for their rows.
+    /// Resumes the writes that waited for a timestamp, once the clock issues some. They may need a
+    /// worker to read their rows.
     pub fn look_for_stamps(&mut self, replica: &mut dyn Replica) {
         if self.shared.awaits_stamps && replica.tick().is_some() {
             self.shared.awaits_stamps = false;

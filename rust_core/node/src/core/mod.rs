@@ -1,22 +1,20 @@
-//! NodeCore: one node behind one object, without a thread or a socket of its own.
+//! `NodeCore`: a whole node as one object, without threads or sockets of its own.
 //!
-//! Called by one thread only. `poll` drives everything that is ready and never waits; bytes and verbs
-//! go in between. A turn is: what replication has, then what the leaders of groups and the gateway make
-//! of it, then sessions, again until nothing moves.
+//! Only one thread calls it. `poll` drives all ready work and never blocks; bytes and commands are
+//! fed in between polls. A turn runs replication, then the group leaders and the gateway, then the
+//! sessions, and repeats until nothing makes progress.
 //!
-//! ```text
-//! verbs      what goes in between two turns
-//! carry      what the gateway and the leaders want done
-//! leaders    the leaders of groups, by group
-//! below      what they may ask of replication at once
-//! barriers   those that the node asks for on its own account
-//! cancels    those that clients of other nodes want
-//! collection of old versions
-//! records    of what large transactions write before they commit
-//! replicas   that are read whoever leads
-//! counts     of what it has done
-//! standing   what the node is just now
-//! ```
+//! - `verbs`: input between two turns
+//! - `carry`: executes the effects of the gateway and the leaders
+//! - `leaders`: the leader state of each group
+//! - `below`: their synchronous interface to replication
+//! - `barriers`: the core's own read barriers
+//! - `cancels`: query cancellations between nodes
+//! - `collection`: garbage collection of old versions
+//! - `records`: the status of large transactions' intents
+//! - `replicas`: follower reads
+//! - `counts`: metrics
+//! - `standing`: the node's role status
 
 mod barriers;
 mod below;
@@ -56,17 +54,18 @@ use crate::runtime::{Pool, Runtime};
 use crate::session::{Below, Logins, SessionEvent, SessionId, Sessions};
 use crate::span::{Resources, Spans};
 
-/// What one query may take where nothing can spill yet, in bytes.
+/// The memory limit of one query in bytes; operators cannot spill to disk.
 const QUERY_MEMORY_BYTES: usize = 256 << 20;
-/// How many bytes of statements have come back before the system gets them: that takes milliseconds.
+/// Freed statement memory is returned to the system only from this amount on, since that takes
+/// milliseconds.
 const TRIMMED_BYTES: usize = 64 << 20;
-/// How long one turn works at replication before others have theirs.
+/// The time budget of replication in one round of a turn.
 const TURN_NS: Nanos = 2_000_000;
-/// How often a turn goes round, and for how long, while there is more: then sockets are looked at.
+/// Limits on the rounds and the duration of a turn, so that sockets are served under load.
 const ROUNDS_MAX: u32 = 64;
 const WHOLE_TURN_NS: Nanos = 10_000_000;
 
-/// What `poll` has for the loop.
+/// The output of `poll` for the event loop.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// Peers and streams with bytes to send.
@@ -75,20 +74,20 @@ pub struct Effects {
     pub sessions: Vec<SessionId>,
     /// Messages of the control plane.
     pub control: Vec<(NodeId, Vec<u8>)>,
-    /// Ends of reads, writes, barriers and statements of the control plane: token and CBOR.
+    /// Results of the control plane's reads, writes, barriers and statements: token and CBOR.
     pub rows: Vec<(u64, Vec<u8>)>,
-    /// What sessions want decided that have no connection.
+    /// Events that need a decision, from sessions that have no connection.
     pub asked: Vec<(SessionId, SessionEvent)>,
     /// Groups without a leader, whose timers have run out.
     pub elections: Vec<GroupId>,
     /// Peers whose links must be closed: they are silent, and requests may be waiting for their locks.
     pub silent: Vec<NodeId>,
-    /// What else happened, as CBOR.
+    /// Other events, as CBOR.
     pub events: Vec<Vec<u8>>,
     /// Whether anything was done.
     pub moved: bool,
-    /// Poll again after so long at the latest; 0 while there is more to do. Else this is a node at
-    /// rest: a second `poll` at once does nothing.
+    /// The longest time until the next `poll`; 0 while work remains. If it is not 0, the node is
+    /// idle and an immediate second `poll` does nothing.
     pub sleep_ns: Nanos,
 }
 
@@ -109,12 +108,12 @@ pub struct NodeCore {
     barriers: OwnBarriers,
     current: Current,
     collection: Collection,
-    /// What all statements hold here.
+    /// The memory account of all statements on this node.
     memory: Arc<Account>,
-    /// Calls to the disk that have not come back.
+    /// Disk calls that have not returned.
     disk: Arc<Pending>,
     pending: Effects,
-    /// Until when sessions are not told again whether this is the primary.
+    /// When the sessions' view of whether this node is the primary is next refreshed.
     role_until: Nanos,
     opened_at: Nanos,
 }
@@ -139,7 +138,7 @@ impl NodeCore {
         let commits = Arc::<Commits>::default();
         let records = RecordWatcher(Arc::clone(&horizon), Arc::clone(&commits));
         let parts = Records::new(Arc::clone(&horizon));
-        // A part counts as prepared until the others know its rows.
+        // A part stays marked as prepared until the other observers have seen its rows.
         let observer =
             Both(Box::new(Both(catalog.watcher(), Box::new(records))), Box::new(parts.clone()));
         let elections = SeededRandom::new(random.next_u64());
@@ -224,7 +223,7 @@ impl NodeCore {
     /// Drives everything that is ready.
     ///
     /// # Errors
-    /// What ends the node: a failed sync, damage. It must be closed by ending the process.
+    /// A fatal error, such as a failed sync or corruption. The caller must end the process.
     pub fn poll(&mut self) -> Result<Effects, Error> {
         let (moved, sleep_ns) = self.turn()?;
         self.collect(self.clock.monotonic_ns());
@@ -236,7 +235,7 @@ impl NodeCore {
         let mut effects = std::mem::take(&mut self.pending);
         effects.asked = own.asked;
         effects.rows.extend(own.ended);
-        // Statements have put something there since replication was asked.
+        // Statements may have queued more output since replication's turn.
         effects.out = self.replication.outgoing();
         effects.sessions = self.sessions.take_notified();
         if self.sessions.take_has_left() {
@@ -251,7 +250,7 @@ impl NodeCore {
         Ok(effects)
     }
 
-    /// One turn; whether anything was done, and how long nothing will happen by itself.
+    /// Runs one turn; returns whether it made progress, and how long the node may sleep.
     fn turn(&mut self) -> Result<(bool, Nanos), Error> {
         let start = self.clock.monotonic_ns();
         let mut moved = false;
@@ -292,7 +291,7 @@ impl NodeCore {
             moved |= self.take_worked();
             let (now, went_on, wake) = self.upper_half();
             moved |= went_on;
-            // What statements have just asked of replication is replication's work now.
+            // Statements may just have given replication new work.
             let sleep_ns = self.replication.sleep_ns();
             if sleep_ns > 0 && !self.has_more() && !self.runtime.has_rung() {
                 let wake_ns = wake.map_or(Nanos::MAX, |wake| wake.saturating_sub(now));
@@ -306,7 +305,7 @@ impl NodeCore {
         Ok((moved, 0))
     }
 
-    /// Whether something above replication can go on at once.
+    /// Whether a layer above replication has work ready.
     fn has_more(&self) -> bool {
         self.leaders.has_effects()
             || self.gateway.has_effects()
@@ -315,7 +314,8 @@ impl NodeCore {
             || self.commits.has_answers()
     }
 
-    /// Leaders, the gateway and sessions. The time, whether anything moved, and when to wake.
+    /// Runs the leaders, the gateway and the sessions. Returns the time, whether they made
+    /// progress, and their next deadline.
     fn upper_half(&mut self) -> (Nanos, bool, Option<Nanos>) {
         let now = self.clock.monotonic_ns();
         let context = gateway::Context { leaders: &self.replication, now };
@@ -396,12 +396,12 @@ impl NodeCore {
         }
     }
 
-    /// Gives up all leaderships, makes everything durable, lets the workers go. Waits for the disk
-    /// for as long as `patience` says; what hangs then ends with the process.
+    /// Steps down in all groups, syncs the log and stops the workers. Waits at most `patience` for
+    /// the disk; a hung call then ends with the process.
     ///
     /// # Errors
-    /// `40003` if the last sync fails, `58030` if it does not end: what was acknowledged holds all the
-    /// same.
+    /// `40003` if the last sync fails, `58030` if it times out. Acknowledged writes are durable
+    /// either way.
     pub fn close(mut self, patience: Duration) -> Result<(), Error> {
         self.replication.stop().map_err(|error| answer(&error))?;
         let Self { replication, runtime, .. } = self;

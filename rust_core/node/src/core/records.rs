@@ -1,4 +1,5 @@
-//! What becomes of intents, as the log says: told to whoever reads, before any proposal is answered.
+//! Publishes the status of intents to readers as their records are applied, before any proposal is
+//! answered.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, LogIndex, Timestamp, sqlstate};
@@ -9,7 +10,7 @@ use phantom_mvcc::{Fate, Horizon};
 use crate::leader::Commits;
 use crate::replication::{Applied, Observer, Replication};
 
-/// Tells the horizon of records that are applied, and remembers who has committed.
+/// Passes applied intent records to the horizon, and remembers which transactions committed.
 pub struct RecordWatcher(pub Arc<Horizon>, pub Arc<Commits>);
 
 impl Observer for RecordWatcher {
@@ -17,7 +18,7 @@ impl Observer for RecordWatcher {
         let mut is_open = false;
         let ops = Ops::new(applied.batch.ops).map(|op| op.expect("a batch was checked before"));
         for op in ops {
-            // One that goes is forgotten where every read sees its intents.
+            // Deletions are ignored: the horizon forgets a record once every read sees its intents.
             if op.keyspace == RECORDS && op.kind == OpKind::Put {
                 let record = read_record(op.key, op.value);
                 let (group, at, fate) = record.expect("leaders write records that read");
@@ -34,7 +35,8 @@ impl Observer for RecordWatcher {
     }
 }
 
-/// Tells what groups stood at when their tables were written; once, between open and the first batch.
+/// Initialises the horizon and the commit history from each group's flushed position. Call once,
+/// after opening and before the first batch is applied.
 pub fn begin(replication: &Replication, horizon: &Horizon, commits: &Commits) {
     for group in replication.groups() {
         let mark = replication.status(group).map(|it| it.mark).unwrap_or_default();
@@ -47,10 +49,11 @@ pub fn begin(replication: &Replication, horizon: &Horizon, commits: &Commits) {
     }
 }
 
-/// Reads the records that the engine holds; once, between open and the first batch.
+/// Loads the intent records from the engine. Call once, after opening and before the first batch is
+/// applied.
 ///
 /// # Errors
-/// `XX001` for one that does not read.
+/// `XX001` for a record that does not decode.
 pub fn load(engine: &Engine, horizon: &Horizon) -> Result<(), Error> {
     let answer = |error: phantom_lsm::Error| Error::new(error.sqlstate(), error.to_string());
     let at = engine.snapshot();

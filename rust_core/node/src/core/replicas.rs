@@ -1,7 +1,8 @@
-//! Reads of what the replicas of this node have applied, whoever leads their groups.
+//! Follower reads: reads of this node's replicas, whichever node leads their groups.
 //!
-//! How old that is, barriers say: what was committed when one was asked for is applied when it opens. So reads that
-//! may be some seconds old cost their leader a question in that time, however many they are, and no data.
+//! Read barriers bound the staleness: whatever was committed when a barrier was requested is
+//! applied when it opens. So any number of reads with a staleness bound cost the leader one barrier
+//! per bound, and no data.
 
 use phantom_base::{GroupId, Map, Nanos, Term, mark, mutant};
 
@@ -10,11 +11,11 @@ use super::barriers::Purpose;
 use crate::leader::work::Staleness;
 use crate::leader::{Input, Refusal, RequestId};
 
-/// When the youngest barrier of each group was asked for that has opened.
+/// For each group, when its newest opened barrier was requested.
 pub type Current = Map<GroupId, Nanos>;
 
 impl NodeCore {
-    /// A request wants to read what is applied of a group, if that is new enough or can become so.
+    /// Lets a request read the local replica, after a barrier if the replica may be too stale.
     pub(super) fn read_replica(
         &mut self,
         now: Nanos,
@@ -36,7 +37,8 @@ impl NodeCore {
         }
     }
 
-    /// A barrier has opened that was asked for at `asked`, or nobody leads the group.
+    /// Handles the outcome of a barrier requested at `asked`: it opened, or the group has no
+    /// leader.
     pub(super) fn replica_is_current(
         &mut self,
         (group, request, asked): (GroupId, RequestId, Nanos),

@@ -1,4 +1,4 @@
-//! What the node is just now, for health checks and for its sessions.
+//! The node's role status, for health checks and sessions.
 
 use std::sync::Arc;
 
@@ -7,11 +7,12 @@ use phantom_base::{GroupId, Nanos, NodeId};
 use super::NodeCore;
 use crate::health::{Profile, Standing};
 
-/// How old what sessions know of their node's lease may be. Statements come a hundred times as often.
+/// How long sessions may cache whether this node is the primary. Statements arrive a hundred times
+/// as often.
 const STALE_NS: Nanos = 1_000_000;
 
 impl NodeCore {
-    /// What the node is in this moment.
+    /// The node's current role status.
     pub fn standing(&mut self) -> Standing {
         let replication = &mut self.replication;
         let leased = replication.leased_stamp(GroupId::SYSTEM);
@@ -30,12 +31,12 @@ impl NodeCore {
         }
     }
 
-    /// Takes what the control plane says of the node.
+    /// Stores the profile that the control plane reports for this node.
     pub fn describe(&mut self, profile: Arc<Profile>) {
         self.sessions.describe(profile);
     }
 
-    /// Tells sessions, which are about to go on, whether this is the primary.
+    /// Refreshes the sessions' view of whether this node is the primary, before they run.
     pub(super) fn renew_role(&mut self, now: Nanos) {
         if now >= self.role_until {
             self.role_until = now + STALE_NS;

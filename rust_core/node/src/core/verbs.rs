@@ -1,8 +1,8 @@
-//! What goes into a node between two turns: bytes and links of peers, verbs and questions of the
-//! control plane, clients and what is decided for them.
+//! The node's input between turns: peer links and bytes, control plane commands and queries, and
+//! client sessions.
 //!
-//! Each only puts something where a turn finds it, or says what is there. Whoever has called one that
-//! puts something in calls `poll` soon after.
+//! Each method either queues work for the next turn or reads state. After queuing work the caller
+//! must `poll` soon.
 
 use phantom_base::{Error, GroupId, Nanos, NodeId};
 use phantom_wire::pg::Admission;
@@ -20,7 +20,7 @@ use crate::session::{Door, SessionEvent, SessionId, SessionOut};
 impl NodeCore {
     // Peers.
 
-    /// A link to a peer is up, whose release can read `features`.
+    /// Reports a new link to a peer, whose release supports `features`.
     ///
     /// # Errors
     /// For a peer that is no member.
@@ -62,18 +62,18 @@ impl NodeCore {
 
     /// Sends a message of the control plane; lost if the peer is away.
     pub fn send_control(&mut self, peer: NodeId, message: Vec<u8>) {
-        // The control plane repeats what it wants; a full queue is a peer that is not reading.
+        // The control plane retries by itself; a full queue means that the peer is not reading.
         let _ = self.replication.send(peer, STREAM_CONTROL, Section::Control, message);
     }
 
     // Groups.
 
-    /// Replication, for verbs and questions.
+    /// The replication layer, for commands and queries.
     pub fn replication(&mut self) -> &mut Replication {
         &mut self.replication
     }
 
-    /// What this directory was formed as.
+    /// The formation stored in this directory.
     pub fn formation(&self) -> &Formation {
         self.replication.formation()
     }
@@ -88,7 +88,7 @@ impl NodeCore {
         )
     }
 
-    /// Where rows are: sets, their groups and the replicas of those, as CBOR.
+    /// The placement as CBOR: the sets, their groups and the groups' replicas.
     pub fn placement(&self) -> Vec<u8> {
         self.catalog.encode_placement()
     }
@@ -96,7 +96,7 @@ impl NodeCore {
     /// Adds this node's replica of the next shard group. Returns false, and does nothing, for any other group:
     /// groups are added in ascending order without gaps.
     pub fn add_group(&mut self, group: GroupId) -> bool {
-        // A log that takes no record ends the node at the next poll.
+        // If the log rejects the record, the next poll fails and ends the node.
         let is_added = self.catalog.next_group() == Ok(group)
             && matches!(self.replication.add_shard_group(group), Ok(Ok(())));
         if is_added {
@@ -118,14 +118,14 @@ impl NodeCore {
         control::encode_status(&status)
     }
 
-    /// How long the oldest call to the disk has not come back; 0 if all have.
+    /// The age of the oldest pending disk call; 0 if there is none.
     pub fn disk_waits_ns(&self) -> Nanos {
         self.disk.oldest()
     }
 
     // Rows of system tables, for the control plane.
 
-    /// Reads rows at a group's leader; the end is in `Effects::rows`.
+    /// Reads rows at a group's leader; the result arrives in `Effects::rows`.
     ///
     /// # Errors
     /// `22023` for spans that do not decode.
@@ -135,7 +135,7 @@ impl NodeCore {
         Ok(())
     }
 
-    /// Writes rows in one entry; the end is in `Effects::rows`.
+    /// Writes rows in one entry; the result arrives in `Effects::rows`.
     ///
     /// # Errors
     /// `22023` for writes that do not decode.
@@ -153,25 +153,26 @@ impl NodeCore {
         self.gateway.step(gateway::Input::Start(start), context);
     }
 
-    /// Asks for a read barrier in a group; the end is in `Effects::rows`.
+    /// Requests a read barrier in a group; the result arrives in `Effects::rows`.
     pub fn barrier(&mut self, group: GroupId, token: u64) {
         let now = self.clock.monotonic_ns();
         self.ask_barrier(group, now, Purpose::Control(token));
     }
 
-    /// Runs a statement as the first role, in a session of its own; the end is in `Effects::rows`.
+    /// Runs a statement as the first role, in an internal session; the result arrives in
+    /// `Effects::rows`.
     pub fn run(&mut self, token: u64, text: &str) {
         let now = self.clock.monotonic_ns();
         let (sessions, mut below) = self.split(now);
         sessions.run_own(&mut below, token, text);
     }
 
-    /// The schemas of temporary tables, as CBOR: each its name, whose it is, and whether that lives.
+    /// The temporary schemas as CBOR: each one's name, its owner, and whether the owner is alive.
     pub fn temporary_schemas(&self) -> Vec<u8> {
         self.sessions.temporary_schemas()
     }
 
-    /// What is known of a role that somebody from there wants to be, as CBOR (`Sessions::role`).
+    /// The login data of a role for a client at address `from`, as CBOR (`Sessions::role`).
     pub fn role(&mut self, name: &str, from: &str) -> Vec<u8> {
         let (sessions, below) = self.split(self.clock.monotonic_ns());
         sessions.role(&below, name, from)
@@ -179,7 +180,7 @@ impl NodeCore {
 
     // Sessions.
 
-    /// A new session behind a door, for a client that comes from there.
+    /// Opens a session of the given protocol for a client at address `from`.
     ///
     /// # Errors
     /// `53300` beyond the limit.
@@ -188,13 +189,14 @@ impl NodeCore {
         self.sessions.open(door, from, secret)
     }
 
-    /// Says whom the client may be that begins a session; anyone, if nothing is said.
+    /// Restricts the roles that a new session may log in as; without this call there is no
+    /// restriction.
     pub fn admit_to_session(&mut self, id: SessionId, admission: Admission) {
         self.sessions.admit(id, admission);
     }
 
-    /// Takes bytes of a client and begins with them; returns how many. What many clients have sent
-    /// goes to the groups together, with the next `poll`.
+    /// Starts processing a client's bytes, and returns how many were consumed. The next `poll`
+    /// sends the work of all clients to the groups together.
     pub fn feed_session(&mut self, id: SessionId, bytes: &[u8]) -> usize {
         let now = self.clock.monotonic_ns();
         let (sessions, mut below) = self.split(now);
@@ -217,12 +219,12 @@ impl NodeCore {
         self.sessions.is_closing(id)
     }
 
-    /// Whether a session's client has not proved yet who it is.
+    /// Whether a session's client has not authenticated yet.
     pub fn session_is_starting(&self, id: SessionId) -> bool {
         self.sessions.is_starting(id)
     }
 
-    /// What a session wants decided.
+    /// Takes the next event of a session that needs a decision.
     pub fn next_session_event(&mut self, id: SessionId) -> Option<SessionEvent> {
         self.sessions.next_event(id)
     }
@@ -249,7 +251,8 @@ impl NodeCore {
         sessions.end_if_idle(&mut below, id);
     }
 
-    /// Ends what the session with that pid is at, or it, for a session of another node.
+    /// Cancels the statement of the session with that pid, or terminates the session if `ends`, on
+    /// behalf of a session on another node.
     pub(super) fn signal(&mut self, pid: u32, ends: bool) {
         let now = self.clock.monotonic_ns();
         let (sessions, mut below) = self.split(now);

@@ -1,4 +1,4 @@
-//! Frames between nodes: the unit of checksum, identity and clock.
+//! The frames between nodes. Each carries a checksum, the sender's identity and its clock.
 //!
 //! ```text
 //! frame     magic u16 | version u8 | kind u8 | cluster u32 | from u32 | to u32 | incarnation u32
@@ -7,8 +7,8 @@
 //! piece     number u64 | offset u32 | total u32 | bytes         (kind PIECE, on stream 1)
 //! ```
 //!
-//! The checksum covers all of the frame but itself. A frame is at most 1 MiB. Whatever is wrong
-//! with one is the peer's error and closes the link: nothing of a wrong frame is believed.
+//! The checksum covers the whole frame except itself. A frame is at most 1 MiB. Any defect is the
+//! peer's error: it closes the link, and no part of the frame is used.
 
 mod read;
 #[cfg(test)]
@@ -39,12 +39,12 @@ pub const SECTION_HEADER_BYTES: usize = 5;
 /// The largest content of a section.
 pub const SECTION_BYTES_MAX: usize = FRAME_BYTES_MAX - HEADER_BYTES - SECTION_HEADER_BYTES;
 
-/// What a section holds.
+/// The kind of a section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Section {
-    /// Parcels of `phantom_raft`, one behind the other.
+    /// A sequence of `phantom_raft` parcels.
     Raft,
-    /// Parcels about promises between the nodes: signs of life.
+    /// Parcels that request or promise support between the nodes.
     Support,
     /// Parcels about read barriers.
     Barriers,
@@ -54,19 +54,19 @@ pub enum Section {
     Replies,
     /// A message of the control plane; one a section.
     Control,
-    /// A part of a parcel that is too large to delay what comes behind it.
+    /// A fragment of a large parcel, split so that it does not delay other messages.
     Piece,
-    /// The sender's physical time and its disk's pace (`replication/clock`).
+    /// The sender's physical time and sync latency (`replication/clock`).
     Clock,
 }
 
 impl Section {
-    /// Whether it is no word of Raft's or of the clock's.
+    /// Whether the section belongs to a layer above Raft and the clock.
     pub fn is_beside_raft(self) -> bool {
         matches!(self, Self::Requests | Self::Replies | Self::Control)
     }
 
-    /// Its byte. 3 is kept for closed timestamps.
+    /// The section's code on the wire. 3 is reserved for closed timestamps.
     pub fn code(self) -> u8 {
         match self {
             Self::Raft => 1,
@@ -86,19 +86,19 @@ impl Section {
         consensus.into_iter().chain(beside).find(|section| section.code() == code)
     }
 
-    /// Whether the contents of neighbours may be joined: those that are sequences of parcels.
+    /// Whether adjacent sections of this kind may be merged, as sequences of parcels can.
     pub fn joins(self) -> bool {
         matches!(self, Self::Raft | Self::Support | Self::Barriers)
     }
 }
 
-/// Why bytes of a peer close its link.
+/// A protocol error that closes a peer's link.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadFrame {
-    /// It is no frame at all.
+    /// The magic number is wrong.
     #[error("a frame begins with {0:#06x}")]
     Magic(u16),
-    /// It is of a layout that this release does not read.
+    /// The frame has a layout that this release cannot read.
     #[error("a frame of version {version}, kind {kind}")]
     Version {
         /// Its version.
@@ -106,18 +106,18 @@ pub enum BadFrame {
         /// Its kind.
         kind: u8,
     },
-    /// It is of another cluster.
+    /// The frame belongs to another cluster.
     #[error("a frame of cluster {0:08x}")]
     Cluster(u32),
-    /// It is not from the peer of this link, or not for this node.
+    /// The frame is not from this link's peer, or not for this node.
     #[error("a frame from {from} to {to}")]
     Node {
-        /// Who sent it.
+        /// The sender in the frame.
         from: NodeId,
-        /// For whom.
+        /// The receiver in the frame.
         to: NodeId,
     },
-    /// It is from another life of the peer than the link's handshake named.
+    /// The frame's incarnation differs from that of the link's handshake.
     #[error("a frame of incarnation {got}, the link is of {expected}")]
     Incarnation {
         /// What the frame says.
@@ -125,10 +125,10 @@ pub enum BadFrame {
         /// What the handshake said.
         expected: u32,
     },
-    /// It is over the limit.
+    /// The frame is over the size limit.
     #[error("a frame of {0} bytes")]
     Length(u32),
-    /// Its bytes changed on the way.
+    /// The checksum does not match.
     #[error("a frame's checksum does not hold")]
     Checksum,
     /// The peer's clock, or ours, is too far off.
@@ -140,10 +140,10 @@ pub enum BadFrame {
     /// A section that this release does not know.
     #[error("a section of kind {0}")]
     SectionKind(u8),
-    /// A parcel that is none.
+    /// A parcel does not decode.
     #[error("a message: {0}")]
     Parcel(#[from] phantom_raft::MalformedParcel),
-    /// A message that cannot be true.
+    /// A Raft message failed validation.
     #[error("a message: {0}")]
     Contradiction(#[from] phantom_raft::Contradiction),
     /// An entry that this release could never apply.
@@ -155,7 +155,7 @@ pub enum BadFrame {
     /// Pieces that do not fit together.
     #[error("a piece out of place")]
     Piece,
-    /// A frame began and its end did not come: its length is wrong, or the link is dead.
+    /// A frame did not complete in time: its length is wrong, or the link is dead.
     #[error("a frame that does not end")]
     Unfinished,
     /// There is no link to that peer, or no such stream.
@@ -164,13 +164,13 @@ pub enum BadFrame {
 }
 
 impl BadFrame {
-    /// The code that travels.
+    /// The error's SQLSTATE.
     pub fn sqlstate(&self) -> SqlState {
         sqlstate::PROTOCOL_VIOLATION
     }
 }
 
-/// Who may speak on a link, and to whom.
+/// The cluster, sender and receiver that all frames in one direction of a link carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
     /// The cluster, by the number in its frames.

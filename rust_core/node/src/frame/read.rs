@@ -1,4 +1,4 @@
-//! Frames as they come: cut out of a stream of bytes, checked, and left where they are.
+//! Decodes and checks incoming frames in place.
 
 use std::ops::Range;
 
@@ -10,12 +10,12 @@ use super::{
     checksum,
 };
 
-/// A frame that was read. Its contents lie in the decoder that cut it off, until that is fed again.
+/// A decoded frame. Its contents stay in the decoder's buffer until the next `feed`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// The sender's clock.
     pub hlc: Timestamp,
-    /// Kinds, and where the contents are, in order.
+    /// The kind and buffer range of each section, in order.
     pub sections: Vec<(Section, Range<usize>)>,
 }
 
@@ -23,7 +23,7 @@ pub struct Frame {
 #[derive(Debug, Default)]
 pub struct Decoder {
     buffer: Vec<u8>,
-    /// Up to where it has been cut; dropped when more comes.
+    /// The length of the decoded prefix, which the next `feed` drops.
     taken: usize,
 }
 
@@ -35,7 +35,7 @@ impl Decoder {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The content of a section of the frame that was cut off last.
+    /// The content of a section of the last decoded frame.
     pub fn content(&self, section: &Range<usize>) -> &[u8] {
         self.buffer.get(section.clone()).expect("it was cut off here")
     }

@@ -1,4 +1,5 @@
-//! Frames out of any split of their bytes, and those that are refused.
+//! Tests that frames decode from any split of their bytes, and that bad ones are
+//! refused.
 
 use phantom_base::{NodeId, Random, SeededRandom, Timestamp};
 

@@ -1,4 +1,4 @@
-//! Frames to be sent, written where they leave from.
+//! Encodes outgoing frames directly into the send buffer.
 
 use phantom_base::Timestamp;
 
@@ -7,15 +7,15 @@ use super::{
     Section, VERSION, checksum,
 };
 
-/// Room for the frames of a usual turn.
+/// The initial buffer size, enough for the frames of a typical turn.
 const ROOM: usize = 4096;
 
 /// Builds one frame from sections.
 #[derive(Debug)]
 pub struct FrameBuilder {
-    /// What it follows, and the frame.
+    /// Earlier frames, followed by this one.
     bytes: Vec<u8>,
-    /// Where it begins.
+    /// The offset of this frame.
     start: usize,
     /// The section that is open, and where its length stands.
     open: Option<(Section, usize)>,
@@ -27,7 +27,7 @@ impl FrameBuilder {
         Self::behind(Vec::with_capacity(ROOM), route, hlc)
     }
 
-    /// An empty frame that follows on others, in the same buffer.
+    /// Starts an empty frame after those already in `bytes`.
     pub fn behind(mut bytes: Vec<u8>, route: &Route, hlc: Timestamp) -> Self {
         let start = bytes.len();
         bytes.extend_from_slice(&MAGIC.to_le_bytes());
@@ -76,7 +76,8 @@ impl FrameBuilder {
         assert!(self.len() <= FRAME_BYTES_MAX, "{} bytes in a frame", self.len());
     }
 
-    /// The buffer with the frame sealed; without it if nothing was added.
+    /// Fills in length and checksum, and returns the buffer. An empty frame is
+    /// left out.
     pub fn finish(mut self) -> Vec<u8> {
         if self.is_empty() {
             self.bytes.truncate(self.start);

@@ -1,7 +1,9 @@
-//! Health checks: the paths that balancers and orchestrators ask, with the codes and bodies of Patroni 4.
+//! HTTP health checks for load balancers and orchestrators, with the paths, codes and bodies of
+//! Patroni 4.
 //!
-//! Each answer has the term and the clock at which it was true, in a header too, for OPTIONS has no body. Whoever
-//! looks for two primaries compares these: the times at which answers arrive convict the innocent.
+//! Each answer carries the term and the clock at which it was true, also in a header, since OPTIONS
+//! has no body. A check for two primaries must compare these: arrival times would give false
+//! alarms.
 
 use phantom_base::Nanos;
 use phantom_types::{Datum, SessionFormat, format};
@@ -9,30 +11,31 @@ use phantom_wire::http::{Request, Response};
 
 use super::{Phase, Profile, Standing, time_of};
 
-/// A disk that has not answered for so long is no slow one.
+/// A disk call that takes longer than this counts as a stall.
 const STALL_NS: Nanos = 1_000_000_000;
-/// A replica that may be older is sent nobody: its bounded reads would go to the leader.
+/// A replica that may lag more than this gets no clients: its bounded-staleness reads would go to
+/// the leader.
 const LAG_MS_MAX: u64 = 5_000;
-/// A control plane that has said nothing for so long plans no query either.
+/// A control plane that is silent for this long counts as stalled.
 const SILENCE_NS: Nanos = 10_000_000_000;
 
-/// All that answers are made of.
+/// The inputs of a health check.
 #[derive(Clone, Copy, Debug)]
 pub struct Health<'a> {
-    /// What the core knows.
+    /// The role status from the core.
     pub standing: Standing,
-    /// What the control plane has said.
+    /// The latest profile from the control plane.
     pub profile: &'a Profile,
-    /// How long ago that was.
+    /// The age of that profile.
     pub age_ns: Nanos,
 }
 
 /// The answer to a check.
 #[derive(Debug)]
 pub struct Checked {
-    /// What is said.
+    /// The HTTP response.
     pub response: Response,
-    /// Whether a balancer sends clients here for it.
+    /// Whether the response makes a load balancer send clients to this node.
     pub invites: bool,
 }
 
@@ -52,7 +55,7 @@ impl Health<'_> {
             && self.profile.lag.is_some_and(|(_, ms)| ms <= LAG_MS_MAX);
         let (holds, routes) = match request.path.as_str() {
             "/" | "/primary" | "/read-write" | "/master" | "/leader" => (primary, true),
-            // Each member votes.
+            // Every member is a voter, so every replica is synchronous.
             "/replica" | "/sync" | "/synchronous" | "/quorum" => (replica, true),
             "/async" | "/asynchronous" | "/standby-leader" | "/standby_leader" => (false, true),
             "/read-only-sync" | "/read-only-synchronous" | "/read-only-quorum" => {
@@ -76,7 +79,8 @@ impl Health<'_> {
         Some(Checked { response, invites: holds && routes })
     }
 
-    /// Whether it wants readers, and has each tag that they ask for by `tag_NAME=VALUE`.
+    /// Whether the node is not tagged `noloadbalance`, and has each tag requested by
+    /// `tag_NAME=VALUE`.
     fn is_tagged_for(&self, request: &Request) -> bool {
         let has = |name, value: &str| {
             self.profile.tags.iter().any(|(it, its)| it == name && its.eq_ignore_ascii_case(value))
@@ -87,7 +91,7 @@ impl Health<'_> {
         !has("noloadbalance", "true") && asked.all(|(name, value)| has(name, value))
     }
 
-    /// Whether it misses no more than `lag=` allows, in bytes or in time. What is no amount allows nothing.
+    /// Whether the lag is within `lag=`, in bytes or in time. An invalid amount fails the check.
     fn is_near(&self, request: &Request) -> bool {
         let allows = |amount: &str| {
             let (bytes, ms) = self.profile.lag?;

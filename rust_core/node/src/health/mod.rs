@@ -1,13 +1,11 @@
-//! What a node is to those who route to it: primary or replica, ready or not.
+//! The node's role and readiness, as reported to load balancers.
 //!
-//! A role is derived and never stored: the *primary* is the node that has the lease of the system group, and it
-//! is asked at each answer (`Standing`). What is wanted or was heard of others, the control plane says twice a
-//! second (`Profile`). So no answer waits for Python, and none makes two primaries whatever Python says.
+//! The role is derived, never stored: the *primary* is the node that holds the lease of the system
+//! group, which is checked for each answer (`Standing`). The control plane supplies the process
+//! phase and its view of other nodes twice a second (`Profile`). So no answer waits for Python, and
+//! no Python bug can produce two primaries.
 //!
-//! ```text
-//! checks   paths of HTTP, as Patroni has them
-//! tally    what its sessions have come to
-//! ```
+//! `checks` serves Patroni's HTTP paths, and `tally` keeps session statistics.
 
 mod checks;
 mod tally;
@@ -23,19 +21,19 @@ pub use tally::Tally;
 /// Microseconds between the epochs of Unix and of PostgreSQL (2000-01-01).
 pub(crate) const EPOCH_US: i64 = 946_684_800_000_000;
 
-/// A timestamp in microseconds since 2000-01-01 UTC; the first one is no time.
+/// A timestamp in microseconds since 2000-01-01 UTC; `None` for `Timestamp::MIN`.
 pub(crate) fn time_of(stamp: Timestamp) -> Option<i64> {
     (stamp > Timestamp::MIN).then(|| stamp.ms().cast_signed() * 1_000 - EPOCH_US)
 }
 
-/// What the core knows of its node at one moment.
+/// The node's role status at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
     /// Whether it has the lease of the system group at `hlc`.
     pub is_primary: bool,
     /// That group's term.
     pub term: Term,
-    /// The moment. Of two primaries, that of the later term has the later ones.
+    /// The time of this status. Of two primaries, the one with the later term has later times.
     pub hlc: Timestamp,
     /// Whether groups 1 and 2 have leaders. Shard groups do not count: they are added, and change leaders, in
     /// normal operation, and they have the same members.
@@ -44,50 +42,50 @@ pub struct Standing {
     pub position: u64,
     /// The newest commit among them.
     pub newest: Timestamp,
-    /// How long its disk has not answered.
+    /// The age of the oldest pending disk call.
     pub disk_waits_ns: Nanos,
-    /// Whether that is under its reserve.
+    /// Whether free space is below the reserve.
     pub is_short: bool,
 }
 
-/// How far a process is.
+/// The lifecycle phase of the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Phase {
-    /// It lets no client in yet.
+    /// Clients are not admitted yet.
     #[default]
     Starting,
-    /// It does.
+    /// Clients are admitted.
     Serving,
-    /// It wants no more.
+    /// The node is shutting down and should get no new clients.
     Stopping,
 }
 
-/// What the control plane says of its node.
+/// The control plane's description of this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Profile {
-    /// How far it is.
+    /// The lifecycle phase.
     pub phase: Phase,
-    /// What its start waits for, as a string of JSON; or nothing.
+    /// The reason why startup is waiting, as a JSON string; may be empty.
     pub why: String,
-    /// Members of an object of JSON, each behind a comma, which its description has too.
+    /// JSON object members, each preceded by a comma, to append to the node's description.
     pub description: String,
-    /// What it was tagged with.
+    /// The node's tags.
     pub tags: Vec<(String, String)>,
-    /// What it misses: bytes, and milliseconds. `None` before it has caught up once.
+    /// The replication lag in bytes and milliseconds; `None` until the node has caught up once.
     pub lag: Option<(u64, u64)>,
     /// The other members.
     pub others: Vec<ShownReplica>,
-    /// What all sessions begin with.
+    /// The initial settings of every session.
     pub settings: Vec<(String, String)>,
     /// All members, this node among them.
     pub members: Vec<ShownNode>,
 }
 
 impl Profile {
-    /// Reads its fields in their order.
+    /// Decodes a CBOR array of the fields in order.
     ///
     /// # Errors
-    /// `22023` for bytes that are none.
+    /// `22023` for bytes that do not decode.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
         let mut input = Decoder::new(bytes);
         let other = |(node, name, host, is_linked, position, lag_us)| ShownReplica {

@@ -1,26 +1,27 @@
-//! What the sessions of a node have come to since its start, for `/metrics`.
+//! Session statistics since the node started, for `/metrics`.
 //!
-//! All is added as it happens, so that a look costs the same however many sessions there are.
+//! Totals are updated as events happen, so reading them costs the same for any number of sessions.
 
 use phantom_base::{Histogram, Map, SqlState};
 use phantom_sql::system::Usage;
 use phantom_wire::pg::PgSession;
 
-/// Of all sessions, open and ended.
+/// Totals over all sessions, open and closed.
 #[derive(Debug, Default)]
 pub struct Tally {
     /// How long statements took, from their message to the last byte of their answer.
     pub statements: Histogram,
-    /// Transactions that ended well.
+    /// Committed transactions.
     pub commits: u64,
-    /// The others.
+    /// Rolled-back transactions.
     pub rollbacks: u64,
-    /// Errors that clients were told. No client chooses a code, so there are some hundred at most.
+    /// Errors sent to clients, by SQLSTATE. Clients cannot choose codes, so there are a few
+    /// hundred keys at most.
     pub errors: Map<SqlState, u64>,
 }
 
 impl Tally {
-    /// Adds what a session has done since it had done what is `counted`.
+    /// Adds a session's activity since `counted`, and updates `counted`.
     pub fn follow(&mut self, pg: &mut PgSession, counted: &mut Usage) {
         let usage = pg.usage();
         self.commits += usage.commits.abs_diff(counted.commits);

@@ -1,4 +1,4 @@
-//! Bytes of a peer, as frames and what is in them.
+//! Decodes a peer's bytes into frames and messages.
 
 use phantom_base::Nanos;
 use phantom_base::bytes::Reader;
@@ -8,14 +8,14 @@ use phantom_raft::decode_parcel;
 use super::{Inbound, Link};
 use crate::frame::{BadFrame, Frame, Section};
 
-/// The largest parcel that is put together: one entry of 20 MiB and what is around it.
+/// The largest reassembled parcel: one entry of 20 MiB plus overhead.
 const ASSEMBLED_BYTES_MAX: usize = (20 << 20) + (64 << 10);
 
-/// A frame must have come whole so long after its first byte: 1 MiB at 100 KiB/s. A length that
-/// changed on the way would otherwise swallow all that follows it, up to a megabyte.
+/// The time limit from a frame's first byte to its last: 1 MiB at 100 KiB/s. A corrupted length
+/// would otherwise swallow up to a megabyte of later frames.
 pub(super) const FRAME_TIME_MAX_NS: Nanos = 10_000_000_000;
 
-/// A parcel of which pieces have come.
+/// A partly reassembled parcel.
 #[derive(Debug)]
 pub(super) struct Assembly {
     number: u64,
@@ -35,7 +35,7 @@ impl Link {
 
     /// The next whole frame of a stream. `now` is monotonic.
     pub fn next_frame(&mut self, stream: u8, now: Nanos) -> Result<Option<Frame>, BadFrame> {
-        // Of either stream: on one that nothing follows nobody would look again.
+        // Check both streams, because a silent one is never polled again.
         if self.began_at.iter().flatten().any(|at| now.saturating_sub(*at) > FRAME_TIME_MAX_NS) {
             mark!("frame_that_does_not_end");
             return Err(BadFrame::Unfinished);
@@ -56,7 +56,7 @@ impl Link {
         Ok(frame)
     }
 
-    /// The contents of one kind of sections in the frame that came last on a stream.
+    /// The contents of the sections of one kind in a stream's latest frame.
     pub fn contents(
         &self,
         stream: u8,
@@ -68,7 +68,7 @@ impl Link {
         of_kind.filter_map(move |(_, at)| decoder.map(|decoder| decoder.content(at)))
     }
 
-    /// What the sections of the frame that came last on a stream say, in order.
+    /// Decodes the messages of a stream's latest frame, in order.
     pub fn open_frame(&mut self, stream: u8, frame: &Frame) -> Result<Vec<Inbound>, BadFrame> {
         let decoder = self.decoders.get(usize::from(stream));
         let decoder = decoder.ok_or(BadFrame::NoLink(self.out_route.to))?;
@@ -88,7 +88,7 @@ impl Link {
                         inbound.push(Inbound::Parcel(parcel));
                     }
                 }
-                // Read before the frame's stamp was believed.
+                // Already read, before the frame's timestamp was merged.
                 Section::Clock => {}
                 _ => inbound.push(Inbound::Payload(*section, bytes.to_vec())),
             }

@@ -1,16 +1,12 @@
-//! One peer as this node sees it: what waits to be sent to it, and what of its bytes is not yet
-//! a whole frame.
+//! The link to one peer: its send queues and partly received frames.
 //!
-//! Stream 0 carries control and Raft, stream 1 bulk, so that bulk delays no vote. Each stream has
-//! a queue with a bound; what does not fit is refused, and a Raft message that does not fit is
-//! dropped, as on a network. Signs of life (heartbeats, their answers, what is told of the clock) wait
-//! behind nothing: the newest of each leaves first, also while the clock may not be shown. A parcel with an entry over 512 KiB
-//! travels in pieces on stream 1 and is handed on when it is whole.
+//! Stream 0 carries control and Raft messages and stream 1 bulk data, so bulk data never delays a
+//! vote. Each stream has a bounded queue. On overflow a Raft message is dropped, as on a network,
+//! and any other is refused. Liveness messages (heartbeats, their answers, clock reports) bypass
+//! the queues: the newest of each kind is sent first, even while the clock issues no timestamps. A
+//! parcel with an entry over 512 KiB travels in pieces on stream 1 and is delivered once complete.
 //!
-//! ```text
-//! outgoing   what waits, and the frames that it leaves in
-//! incoming   frames as they come, and parcels out of pieces
-//! ```
+//! `outgoing` queues messages and builds frames; `incoming` decodes frames and reassembles parcels.
 
 mod incoming;
 mod outgoing;
@@ -36,21 +32,21 @@ pub const STREAM_BULK: u8 = 1;
 #[error("the queue to the peer is full, or the message is over 1 MiB")]
 pub struct QueueFull;
 
-/// What came from a peer, in order.
+/// A message received from a peer.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Inbound {
     /// For the Raft machine.
     Parcel(Parcel),
-    /// For whoever reads that section.
+    /// For the layer that owns that section.
     Payload(Section, Vec<u8>),
 }
 
 /// A link to one peer.
 #[derive(Debug)]
 pub struct Link {
-    /// What our frames say.
+    /// The route of outgoing frames.
     out_route: Route,
-    /// What its frames must say; `None` while it is not connected.
+    /// The route that incoming frames must carry; `None` while disconnected.
     in_route: Option<Route>,
     out: [OutQueue; STREAMS],
     beats: Beats,
@@ -66,7 +62,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// A link that is not connected; `route` is what its outgoing frames say.
+    /// Creates a disconnected link whose outgoing frames carry `route`.
     pub fn new(route: Route, queue_bytes_max: usize) -> Self {
         Self {
             out_route: route,
@@ -82,15 +78,15 @@ impl Link {
         }
     }
 
-    /// The peer has shaken hands as its `incarnation`-th life. What waited for an older
-    /// connection is dropped: half of it may have been sent.
+    /// Starts a connection after a handshake with the peer's `incarnation`. Data queued for an
+    /// older connection is dropped, since part of it may have been sent.
     pub fn connect(&mut self, incarnation: u32) {
         self.disconnect();
         let Route { cluster, from, to, .. } = self.out_route;
         self.in_route = Some(Route { cluster, from: to, to: from, incarnation });
     }
 
-    /// The connection is gone.
+    /// Drops the connection and all buffered data.
     pub fn disconnect(&mut self) {
         self.in_route = None;
         self.out = Default::default();
@@ -101,12 +97,12 @@ impl Link {
         self.assembly = None;
     }
 
-    /// Whether the peer has shaken hands.
+    /// Whether the handshake has completed.
     pub fn is_connected(&self) -> bool {
         self.in_route.is_some()
     }
 
-    /// When the peer last said anything on this link.
+    /// When the last frame arrived on this link.
     pub fn heard_at(&self) -> Option<Nanos> {
         self.heard_at
     }

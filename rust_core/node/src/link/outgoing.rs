@@ -1,4 +1,4 @@
-//! What waits to be sent to a peer, and the frames that it leaves in.
+//! A link's send queues, and the encoding of their messages into frames.
 
 use std::collections::VecDeque;
 
@@ -8,14 +8,13 @@ use phantom_raft::{Parcel, encode_parcel, encoded_len, is_parting};
 use super::{Link, QueueFull, STREAM_BULK, STREAM_CONTROL};
 use crate::frame::{FRAME_BYTES_MAX, FrameBuilder, SECTION_BYTES_MAX, Section};
 
-/// A parcel above this travels in pieces: one entry of over 512 KiB, and what is around it.
+/// A larger parcel travels in pieces: an entry of 512 KiB plus overhead.
 const WHOLE_BYTES_MAX: usize = (512 << 10) + 65;
 /// Content of one piece.
 const PIECE_BYTES: usize = 256 << 10;
 const PIECE_HEADER_BYTES: usize = 16;
 
-/// The newest heartbeat and the newest answer to one, which say all that older ones did; and so with
-/// what is promised between the nodes.
+/// The newest heartbeat, support request, and answer to each. They supersede older ones.
 #[derive(Debug, Default)]
 pub(super) struct Beats {
     heartbeat: Option<Vec<u8>>,
@@ -105,8 +104,8 @@ impl Link {
         queue.waiting.push_back((section, bytes));
     }
 
-    /// Writes a frame of signs of life, if there are any; `clock` is what is told of the clock. Nothing
-    /// in it depends on `hlc`, which is the least there is while the clock may not be shown.
+    /// Writes a frame of the pending liveness messages and the `clock` report, if any. None of them
+    /// depends on `hlc`, which is the minimum while the clock issues no timestamps.
     pub fn take_beats(&mut self, into: &mut Vec<u8>, clock: Option<Vec<u8>>, hlc: Timestamp) {
         let mut builder = FrameBuilder::behind(std::mem::take(into), &self.out_route, hlc);
         if let Some(clock) = clock {
@@ -152,15 +151,16 @@ impl Link {
         }
     }
 
-    /// Whether something waits on a stream that needs no stamp.
+    /// Whether a stream has a queued message that needs no timestamp.
     pub fn has_beside(&self, stream: u8) -> bool {
         let queue = self.out.get(usize::from(stream));
         queue.is_some_and(|queue| queue.waiting.iter().any(needs_no_stamp))
     }
 
-    /// Writes what travels beside Raft, in frames without a stamp: statements and control messages
-    /// hold what stamps they need themselves. So leaves the word of a leader that goes; all else of
-    /// Raft's waits on, in its order.
+    /// Writes the messages that need no timestamp, in frames without one.
+    ///
+    /// Statements and control messages carry their own timestamps, and so does a leader's
+    /// step-down. All other Raft messages stay queued in order.
     pub fn take_beside(&mut self, into: &mut Vec<u8>, stream: u8, limit: usize) {
         let Some(queue) = self.out.get_mut(usize::from(stream)) else { return };
         let waiting = std::mem::take(&mut queue.waiting);
@@ -177,7 +177,7 @@ impl Link {
 /// A first frame is never smaller than this, whatever the caller's limit: one small section.
 const HEADER_ROOM: usize = 4 << 10;
 
-/// Whether nobody's time depends on what waits.
+/// Whether a message may be sent without this node's clock.
 fn needs_no_stamp((section, bytes): &(Section, Vec<u8>)) -> bool {
     section.is_beside_raft() || (*section == Section::Raft && is_parting(bytes))
 }

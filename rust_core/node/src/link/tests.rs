@@ -1,4 +1,4 @@
-//! What a link carries arrives whole and in order, whatever the limits.
+//! Tests that messages arrive whole and in order, whatever the limits.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! `poll`: everything that can be done now, without waiting.
+//! The `poll` loop of replication: does all ready work without blocking.
 
 use std::sync::Arc;
 
@@ -16,18 +16,19 @@ use super::{Effects, Replication};
 use crate::link::{Link, STREAM_BULK, STREAM_CONTROL};
 use crate::runtime::Pool;
 
-/// How often it is looked at what may be released.
+/// The interval between checks for entries to release.
 const RELEASE_EVERY_NS: Nanos = 250_000_000;
 
-/// How soon it is looked again whether the clock may stamp, which rings no bell.
+/// The polling interval while the clock issues no timestamps, since no waker signals the end of
+/// that.
 const LOOK_AGAIN_NS: Nanos = 10_000_000;
 
-/// A record of entries is cut in several beyond this: the log's limit is 64 MiB.
+/// Larger appends are split into several records: the log's limit is 64 MiB.
 const RECORD_BYTES: usize = 16 << 20;
 
 impl Replication {
-    /// Drives everything: what workers have reported, time, elections, the log, apply, links.
-    /// Ends when nothing is left to do, or after `budget_ns`.
+    /// Drives worker reports, timers, elections, the log, apply and links, until no work is left or
+    /// `budget_ns` is used.
     pub fn poll(&mut self, budget_ns: Nanos) -> Result<Effects> {
         let mut effects = self.turn(budget_ns)?;
         effects.sleep_ns = self.sleep_ns();
@@ -35,8 +36,8 @@ impl Replication {
         Ok(effects)
     }
 
-    /// The same for one who still has more for it to do: what there is to send, and how long nothing
-    /// will happen, is asked for when all is done.
+    /// Like `poll`, but leaves `out` and `sleep_ns` unset, for a caller that will add more work
+    /// before it needs them.
     pub(crate) fn turn(&mut self, budget_ns: Nanos) -> Result<Effects> {
         if let Some(error) = &self.failed {
             return Err(error.clone());
@@ -57,8 +58,8 @@ impl Replication {
         Ok(effects)
     }
 
-    /// Whether there is nothing to drive: nobody has rung, nothing waits, no time has come. A turn of
-    /// reads alone is such a one.
+    /// Whether there is no work: no wakeup, no pending output and no due timer. This is the case in
+    /// a turn of only reads.
     fn is_at_rest(&self) -> bool {
         let has_more = self.has_more || self.machine.has_ready() || self.pending.has_any();
         let due = self.machine.next_tick().min(self.next_release);
@@ -100,7 +101,7 @@ impl Replication {
         self.has_more = loop {
             let now = self.clock.monotonic_ns();
             moved |= self.take_reports(now)?;
-            // Before the clock, whose bound follows it.
+            // Before the clock, whose bound depends on the sync latency.
             self.mind_syncs(now);
             moved |= self.take_durable(now)?;
             moved |= self.take_clock_news(now);
@@ -142,7 +143,7 @@ impl Replication {
         Ok(moved)
     }
 
-    /// Tells the machine and the clock what survives a crash now.
+    /// Passes the log's durable position to the machine and the clock.
     fn take_durable(&mut self, now: Nanos) -> Result<bool> {
         let mut moved = !self.log_moved.take().is_empty();
         if let Some(cause) = self.log.poisoned() {
@@ -160,7 +161,7 @@ impl Replication {
         Ok(moved)
     }
 
-    /// Passes the clock's news on. A clock that waits leads nothing meanwhile.
+    /// Forwards clock events. A node whose clock must wait steps down in all groups.
     fn take_clock_news(&mut self, now: Nanos) -> bool {
         let all = self.stamps.take_news();
         let moved = !all.is_empty();
@@ -172,15 +173,15 @@ impl Replication {
                     let _ = self.machine.step_down(now, gid);
                 }
             }
-            // The others learn at once whether this node takes anything.
+            // Report at once whether this node accepts messages.
             self.reports_due.values_mut().for_each(|at| *at = 0);
             self.pending.clock.push(news);
         }
         moved
     }
 
-    /// One round of the machine; whether there was anything. Without a stamp nothing leaves but
-    /// signs of life, and no round of reads begins: the disk is late, and time goes on all the same.
+    /// Carries out one `Ready`; returns whether it had any work. Timers run even while a slow disk
+    /// keeps the clock from issuing timestamps, but no read-index round starts.
     pub(super) fn take_ready(&mut self, now: Nanos) -> Result<bool> {
         let stamp = self.stamps.tick(&*self.clock);
         self.machine.tick(now);
@@ -231,22 +232,23 @@ impl Replication {
         }
     }
 
-    /// Pushes states and appends in the order in which the machine gave them (R5).
+    /// Pushes records in the machine's order: a term and a commit index must precede their entries.
     fn push_records(&self, records: &[LogRecord]) -> Result<Lsn> {
         let encoded: Vec<_> = records.iter().flat_map(encode_record).collect();
         let queue: Vec<_> = encoded.iter().map(Encoded::as_record).collect();
         Ok(self.log.push(&queue)?)
     }
 
-    /// Lets entries go that all members hold and tables hold durably. Beyond the log's bound they
-    /// go although a member lacks them: it is told, and stays out. Whether it was time to look.
+    /// Releases the entries that all members hold and that are flushed to tables. If the log is
+    /// over its size limit, entries are released even though a member lacks them, which leaves that
+    /// member too far behind. Returns whether a check was due.
     fn release(&mut self, now: Nanos) -> Result<bool> {
         if now < self.next_release {
             return Ok(false);
         }
         self.next_release = now + RELEASE_EVERY_NS;
         if self.reclaim_at.is_some_and(|at| at <= self.log.durable()) {
-            // Of the last look's releases: this one's are not durable yet.
+            // Reclaim for the previous check's releases: the new ones are not durable yet.
             self.reclaim_at = None;
             let engine = self.engine.clone();
             // What fails here poisons the log, and the next look at it says so.
@@ -276,14 +278,14 @@ impl Replication {
             if let Some(index) = self.engine.release(stream, gid.0, upto.0)? {
                 assert!(index <= flushed.0, "{gid}: {index} released, {flushed} flushed");
                 self.machine.released(gid, LogIndex(index));
-                // A segment stays until the records are durable that say what it is not needed for.
+                // A segment stays until the records that release it are durable.
                 self.reclaim_at = Some(self.log.end());
             }
         }
         Ok(true)
     }
 
-    /// How long `poll` will have nothing to do, if neither workers nor verbs bring something.
+    /// How long `poll` will have no work, unless a worker or a command brings some.
     pub(crate) fn sleep_ns(&mut self) -> Nanos {
         if !self.stamps.is_settled() {
             // Whatever the machine has waits for the clock.
@@ -304,8 +306,8 @@ impl Replication {
     }
 }
 
-/// Gives segments back. Slots that alone held one are written again, and it goes once they are
-/// durable.
+/// Reclaims log segments. Slots that alone pin a segment are rewritten, and it is removed once they
+/// are durable.
 fn reclaim(engine: &Engine) -> phantom_lsm::Result<()> {
     while engine.reclaim()?.moved > 0 {
         engine.log().commit(engine.log().end(), Level::Durable)?;

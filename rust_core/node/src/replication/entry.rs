@@ -1,13 +1,13 @@
-//! What a group's entries say: the header that every one has, and the body of a batch.
+//! The format of log entries: the common header, and the body of a batch.
 //!
 //! ```text
 //! entry  kind u8 | flags u8 (0) | 0 u16 | group_epoch u32 | closed_ts u64 | body
 //! batch  txn id 16 B | count u32 | count x (table oid u32, descriptor version u32) | packed ops
 //! ```
 //!
-//! Little endian; the ops are `phantom_lsm`'s packed batch. Entries are final bytes: whoever
-//! applies one evaluates nothing. An entry is checked before it is proposed, and a peer's before it
-//! is logged, so that one which does not read back is damage and nobody's doing.
+//! Little endian; the ops are `phantom_lsm`'s packed batch. Entries hold final bytes, so apply
+//! evaluates nothing. Local entries are valid by construction and a peer's are checked before they
+//! are logged, so an entry that fails to decode later means corruption.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use phantom_sql::catalog::Table;
 /// Bytes before an entry's body.
 pub const HEADER_BYTES: usize = 16;
 
-/// Room for the operations of a small write, so that its buffer does not grow.
+/// Spare capacity for the operations of a small write, so that its buffer need not grow.
 const OPS_ROOM: usize = 256;
 
 /// The epoch of a group that was never split nor merged.
@@ -33,14 +33,14 @@ pub enum EntryKind {
     Noop,
     /// Writes operations.
     Batch,
-    /// The same, with records of intents.
+    /// A batch that includes intent records.
     Intents,
-    /// The same, with records of commits across groups.
+    /// A batch that includes records of a commit across groups.
     Vote,
 }
 
 impl EntryKind {
-    /// The features that a release must have to read it. The first release could read these.
+    /// The feature bits that a release needs to read this kind; 0 if every release can.
     pub fn needs(self) -> u64 {
         match self {
             Self::Noop | Self::Batch => 0,
@@ -80,7 +80,7 @@ pub struct BatchBody<'a> {
     pub ops: &'a [u8],
 }
 
-/// An entry taken apart.
+/// A decoded entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decoded<'a> {
     /// Nothing to do.
@@ -89,7 +89,7 @@ pub enum Decoded<'a> {
     Batch(BatchBody<'a>),
 }
 
-/// Bytes that are no entry.
+/// The reason why an entry does not decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedEntry {
     /// They end too early.
@@ -105,20 +105,20 @@ pub enum MalformedEntry {
         /// The epoch of the group that it was proposed in.
         epoch: u32,
     },
-    /// The operations of a batch do not read.
+    /// The operations of a batch do not decode.
     #[error("the operations of a batch are damaged")]
     Ops,
 }
 
-/// An entry to propose, as every log will have it: written once, and these bytes are logged, kept, sent
-/// and applied. Its operations were packed here, so nobody has to check them.
+/// An entry to propose. It is encoded once, and the same bytes are logged, sent and applied. Its
+/// operations were packed locally, so they need no check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewEntry {
-    /// What it does.
+    /// The entry's kind.
     pub kind: EntryKind,
-    /// All of it.
+    /// The encoded entry, header included.
     pub bytes: Arc<[u8]>,
-    /// Whether it adds no row to a table, so that a full disk takes it into its reserve.
+    /// Whether it adds no rows, so that a full disk may accept it into its reserve.
     pub is_removal: bool,
 }
 
@@ -128,12 +128,13 @@ impl NewEntry {
         Self { kind: EntryKind::Noop, bytes: header(EntryKind::Noop, 0).into(), is_removal: false }
     }
 
-    /// The writes of a transaction, bound to tables; `write` packs them where they stay.
+    /// A batch of a transaction's writes, bound to `tables`; `write` packs them directly into the
+    /// entry.
     pub fn batch(txn: TxnId, tables: &[BoundTable], write: impl FnOnce(&mut Batch)) -> Self {
         Self::of_kind(EntryKind::Batch, txn, tables, write)
     }
 
-    /// The same, records of intents among them.
+    /// Like `batch`, for writes that include intent records.
     pub fn intents(txn: TxnId, tables: &[BoundTable], write: impl FnOnce(&mut Batch)) -> Self {
         Self::of_kind(EntryKind::Intents, txn, tables, write)
     }
@@ -162,13 +163,13 @@ impl NewEntry {
         Self { kind, bytes: ops.into_bytes().into(), is_removal: false }
     }
 
-    /// The size of what it says, in bytes.
+    /// The size of the body in bytes.
     pub fn body_bytes(&self) -> usize {
         self.bytes.len() - HEADER_BYTES
     }
 }
 
-/// An entry's header, with room for so many bytes behind it and some operations.
+/// An entry's header, with capacity for `room` more bytes and some operations.
 fn header(kind: EntryKind, room: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + room + OPS_ROOM);
     let kind = match kind {
@@ -183,7 +184,7 @@ fn header(kind: EntryKind, room: usize) -> Vec<u8> {
     bytes
 }
 
-/// Takes an entry apart. Operations are not checked one by one; `check_entry` does.
+/// Decodes an entry without checking each operation; see `check_entry`.
 pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
     let mut r = Reader::new(bytes);
     let [kind, flags, _, _] = r.array()?;
@@ -199,7 +200,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
     }
 }
 
-/// Checks an entry to its last operation.
+/// Checks an entry, including every operation.
 pub fn check_entry(bytes: &[u8]) -> Result<(), MalformedEntry> {
     match decode_entry(bytes)? {
         Decoded::Noop => Ok(()),

@@ -1,21 +1,21 @@
-//! What can go wrong in replication: refusals that change nothing, and the errors that end a node.
+//! Replication's errors: refusals, which change no state, and fatal errors, which end the node.
 
 use phantom_base::{GroupId, SqlState, sqlstate};
 
 /// The module's result.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// An error of the node as a whole. After one from `poll` the process must end: what was
-/// acknowledged holds, what was not is unknown (40003).
+/// A fatal error. After one from `poll` the process must end: acknowledged writes are durable, and
+/// the outcome of others is unknown (40003).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The engine's or the log's.
+    /// An error of the engine or the log.
     #[error(transparent)]
     Engine(#[from] phantom_lsm::Error),
     /// The directory holds no formed node.
     #[error("the data directory was never formed")]
     NotFormed,
-    /// The node has accepted another formation before: a node accepts one in its life.
+    /// The node has already accepted another formation, and can never accept a second.
     #[error("the node is part of cluster {cluster:016x} already")]
     AlreadyFormed {
         /// The cluster that it belongs to.
@@ -29,7 +29,7 @@ pub enum Error {
         /// What the directory says.
         found: u64,
     },
-    /// A formation that cannot be meant.
+    /// An invalid formation.
     #[error("a formation {0}")]
     BadFormation(&'static str),
     /// Durable state that contradicts itself.
@@ -44,7 +44,7 @@ impl From<phantom_log::Error> for Error {
 }
 
 impl Error {
-    /// The code that travels.
+    /// The error's SQLSTATE.
     pub fn sqlstate(&self) -> SqlState {
         match self {
             Self::Engine(error) => error.sqlstate(),
@@ -57,22 +57,23 @@ impl Error {
     }
 }
 
-/// A verb's typed no. It has changed nothing.
+/// The reason why a command was refused. A refusal changes no state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// The Raft machine's.
+    /// The Raft machine refused it.
     #[error(transparent)]
     Raft(#[from] phantom_raft::Refused),
-    /// The node has started and its clock has not passed what it may have promised before.
+    /// The clock has not yet passed the timestamps that the node may have issued before it
+    /// started.
     #[error("the node is starting")]
     Starting,
-    /// Some member's release could not read the entry, or has not said that it can.
+    /// Some member has not announced a feature that the entry needs.
     #[error("not all members have said that they can read it (features {missing:#x})")]
     NotNamed {
         /// The features that are missing.
         missing: u64,
     },
-    /// There is, or was, a group of that number here.
+    /// A group with that id exists, or once existed, on this node.
     #[error("{0} is the number of another group")]
     Known(GroupId),
     /// This node is no member of the group.
@@ -81,7 +82,7 @@ pub enum Refused {
 }
 
 impl Refused {
-    /// What a client is told whose statement it ends.
+    /// The error to send to a client whose statement was refused.
     pub fn told(&self) -> phantom_base::Error {
         let Self::NotNamed { .. } = self else {
             return phantom_base::Error::new(self.sqlstate(), self.to_string());
@@ -92,7 +93,7 @@ impl Refused {
             .with_hint("Finish the upgrade, and have all members linked once.")
     }
 
-    /// The code that a client gets where the refusal becomes its answer.
+    /// The SQLSTATE for reporting the refusal to a client.
     pub fn sqlstate(&self) -> SqlState {
         match self {
             Self::Raft(refused) => refused.sqlstate(),

@@ -1,7 +1,7 @@
-//! What the releases of all members can read: nothing else is proposed.
+//! Feature negotiation: only entries that every member's release can read are proposed.
 //!
-//! A member says it with each handshake, and it is kept over restarts: one that is down need not be asked
-//! before what it could read yesterday is written.
+//! Members announce their features in each handshake. The announcements are stored, so a member
+//! that is down does not block features that it has already announced.
 //!
 //! ```text
 //! features   count x (node u32 | features u64)      a slot of the node
@@ -16,7 +16,7 @@ use super::error::{Error, Refused, Result};
 use super::formation::node_slot;
 use crate::FEATURES;
 
-/// What each member's release can read, as it said last.
+/// The feature bits that each member last announced.
 pub type Features = Map<NodeId, u64>;
 
 fn encode(features: &Features) -> Vec<u8> {
@@ -35,25 +35,26 @@ fn decode(bytes: &[u8]) -> std::result::Result<Features, Truncated> {
     Ok(features)
 }
 
-/// What members have said in former lives.
+/// Reads the stored announcements.
 pub fn read_features(log: &Log) -> Result<Features> {
     let Some(bytes) = log.node_state(node_slot::FEATURES) else { return Ok(Features::new()) };
     decode(&bytes).map_err(|_| Error::Damaged("what members can read".into()))
 }
 
 impl Replication {
-    /// Notes what a member's release can read; durable with whatever is pushed next.
+    /// Records a member's features; they become durable with the next sync.
     pub(super) fn note_features(&mut self, peer: NodeId, features: u64) {
         if self.features.insert(peer, features) == Some(features) {
             return;
         }
         self.tell_room();
         let bytes = encode(&self.features);
-        // A log that takes nothing any more ends the node by itself.
+        // A log that rejects the record ends the node at the next poll.
         let _ = self.log.push(&[Record::Node { slot: node_slot::FEATURES, bytes: &bytes }]);
     }
 
-    /// The features that all members name. One that was never linked names none.
+    /// The features that all members have announced. A member that never connected has announced
+    /// none.
     pub fn named_by_all(&self) -> u64 {
         let of_member = |node| self.features.get(&node).copied().unwrap_or_default();
         let others = self.formation.members.iter().map(|member| member.node);
@@ -62,7 +63,7 @@ impl Replication {
     }
 }
 
-/// Refuses what some member could not read.
+/// Refuses an entry that `needs` features beyond those `named` by all members.
 pub fn refuse_unnamed(needs: u64, named: u64) -> std::result::Result<(), Refused> {
     let missing = needs & !named;
     if missing == 0 { Ok(()) } else { Err(Refused::NotNamed { missing }) }

@@ -1,13 +1,14 @@
-//! How a data directory becomes a node of a cluster, once in its life.
+//! Formation: makes a data directory a node of a cluster, once and for good.
 //!
-//! A formation says who the first members are and which of them this node is. It lies in a `node`
-//! slot of the log, beside the groups that it founds; what was formed is never formed again.
+//! A formation lists the founding members and says which of them this node is. It is stored in a
+//! `node` slot of the log, along with the first groups. The slot `CHARTER` holds the bootstrap
+//! record.
 //!
 //! ```text
 //! formation  version u16 | cluster u64 | node u32 | count u32 of member   (little endian)
 //! member     node u32 | name: u16 + UTF-8 | address: u16 + UTF-8
 //! group      count u16 of (node u32 | replica u32)     the stream's configuration slot
-//! charter    bytes of the control plane: what the members agreed on, for a member that missed it
+//! bootstrap  bytes of the control plane: what the members agreed on, for a member that missed it
 //! promises   see `clock/promises`
 //! bound      stamp u64 | slack in ms u64           of the clock; one release wrote no slack
 //! state      term u64 | vote u32 | commit u64 | lead u32 | lead_epoch u64      its state slot
@@ -34,11 +35,11 @@ pub mod node_slot {
     pub const INCARNATION: u64 = 2;
     /// The clock's bound, u64, and how far ahead of the clock it was in ms, u64.
     pub const HLC_BOUND: u64 = 3;
-    /// The message that founded the cluster.
+    /// The bootstrap record: the message that founded the cluster.
     pub const CHARTER: u64 = 4;
-    /// What other nodes were promised.
+    /// The support promised to other nodes.
     pub const SUPPORT: u64 = 5;
-    /// What the releases of members can read.
+    /// The features that members have announced.
     pub const FEATURES: u64 = 6;
 }
 
@@ -50,12 +51,12 @@ pub mod group_slot {
     pub const CONFIGURATION: u16 = 1;
 }
 
-/// 1 was of a release that knew no promises: it would vote over them, and must not open what this
-/// one has written.
+/// The release that wrote version 1 knew no promises and would vote in breach of them, so it must
+/// not open newer directories.
 const VERSION: u16 = 2;
 /// The version of a directory with shard groups, whose rows older releases would not find.
 const VERSION_SHARDED: u16 = 3;
-/// The oldest that is read; whoever opens it writes it again as the newest.
+/// The oldest readable version; opening the directory upgrades it.
 const VERSION_MIN: u16 = 1;
 /// The groups of a new cluster.
 const FIRST_GROUPS: [GroupId; 2] = [GroupId::SYSTEM, GroupId::ROWS];
@@ -66,16 +67,16 @@ const MEMBERS_MAX: usize = 5;
 pub struct FormedMember {
     /// Its number.
     pub node: NodeId,
-    /// Its name, for people.
+    /// Its display name.
     pub name: String,
     /// Where its peers reach it.
     pub address: String,
 }
 
-/// What makes a directory a node.
+/// The cluster's founding members, and this node's place among them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Formation {
-    /// The cluster's number: a hash over what its first node drew and its first members.
+    /// The cluster's id: a hash of its first node's random value and its founding members.
     pub cluster: u64,
     /// Which of the members this node is.
     pub node: NodeId,
@@ -183,8 +184,8 @@ impl Clock for NoClock {
     }
 }
 
-/// Makes the node's data directory part of a cluster; durable when it returns. The same formation
-/// again changes nothing; another one is refused. `charter` is kept beside it, unread.
+/// Durably makes a data directory part of a cluster. Repeating the same formation changes nothing;
+/// another one is refused. `charter`, the bootstrap record, is stored as opaque bytes.
 pub fn form(fs: &Arc<dyn Vfs>, dir: &Path, formation: &Formation, charter: &[u8]) -> Result<()> {
     formation.check()?;
     let options = EngineOptions::new(database_name(formation), Arc::new(NoClock));
@@ -219,8 +220,8 @@ pub fn read_formation(log: &Log) -> Result<Formation> {
     Formation::decode(&bytes)
 }
 
-/// Writes a formation of a former release again, so that the release refuses it from now on; durable
-/// with whatever is pushed next.
+/// Upgrades a formation written by an older release, so that that release refuses the directory
+/// from now on. It becomes durable with the next sync.
 pub fn renew_formation(log: &Log, formation: &Formation) -> Result<()> {
     let newest = formation.encode();
     let is_older = |bytes: &[u8]| *bytes != *newest && !is_sharded(bytes);
@@ -277,7 +278,7 @@ fn decode_configuration(bytes: &[u8]) -> std::result::Result<Vec<Member>, Trunca
     (0..count).map(|_| member(&mut r)).collect()
 }
 
-/// A group's durable state as bytes.
+/// Encodes the clock's bound.
 pub fn encode_bound(bound: Bound) -> [u8; 16] {
     let numbers = u128::from(bound.slack_ms) << 64 | u128::from(bound.at.0);
     numbers.to_le_bytes()
@@ -290,7 +291,7 @@ fn decode_bound(bytes: &[u8]) -> std::result::Result<Bound, Truncated> {
     Ok(Bound { at, slack_ms })
 }
 
-/// The bound of the clock's former life; `None` of a node that has not stamped yet.
+/// Reads the clock's stored bound; `None` if the node has never issued a timestamp.
 pub fn read_bound(log: &Log) -> Result<Option<Bound>> {
     let bound = log.node_state(node_slot::HLC_BOUND).map(|bytes| decode_bound(&bytes));
     bound.transpose().map_err(|_| Error::Damaged("the clock's bound".into()))

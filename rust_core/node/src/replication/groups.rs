@@ -1,9 +1,9 @@
-//! Groups that come and go: those of the log at a start, and others while the node runs.
+//! Restores groups from the log at startup, and adds and removes groups at run time.
 //!
-//! A group is made on each of its members by itself, by whoever has agreed on them; messages for a
-//! group that is not here yet are lost, as on a network, and Raft repeats them. A number is given to one
-//! group for ever, which whoever gives them sees to: what a late message or an old table says of it is
-//! always about the same group. What is still known of one here is refused.
+//! Each member adds a group independently, once the caller has agreed on the members. Messages for
+//! a group that does not exist here yet are dropped, and Raft resends them. The caller must never
+//! reuse a group id, so that a late message or an old table always refers to the same group. An id
+//! that has left any state on this node is refused.
 
 use phantom_base::{Clock, GroupId, Map, NodeId};
 use phantom_log::{Record, Stream};
@@ -16,18 +16,18 @@ use super::log_view::LogView;
 use super::workers::apply::{self, Mark};
 use super::{Replication, Status};
 
-/// Whether members with full disks are spared a group's entries. Every gateway needs the catalog, and
-/// it is small.
+/// Whether members with full disks are skipped in this group. Not in the system group, which is
+/// small and which every gateway needs.
 fn spares_full(gid: GroupId) -> bool {
     gid != GroupId::SYSTEM
 }
 
 impl Replication {
-    /// Takes up a replica of a new group whose voters are `members`, this node among them. It is durable
-    /// with the first vote or entry of it; a crash before that has forgotten the group.
+    /// Adds a replica of a new group whose voters are `members`, including this node. It becomes
+    /// durable with its first vote or entry; a crash before that may lose it.
     ///
     /// # Errors
-    /// A typed refusal, or what ends the node.
+    /// The outer error is fatal; the inner one is a refusal.
     pub fn add_group(
         &mut self,
         gid: GroupId,
@@ -74,18 +74,18 @@ impl Replication {
         self.add_group(gid, self.formation.replicas())
     }
 
-    /// Lets this node's replica of a group go, with its entries. Proposals and barriers that wait in it
-    /// end as when its leader is lost. What it has applied stays in the tables.
+    /// Removes this node's replica of a group and its entries. Pending proposals end as unknown and
+    /// pending barriers are refused. Applied rows stay in the tables.
     ///
     /// # Errors
-    /// A typed refusal, or what ends the node.
+    /// The outer error is fatal; the inner one is a refusal.
     pub fn remove_group(&mut self, gid: GroupId) -> Result<std::result::Result<(), Refused>> {
         assert_ne!(gid, GroupId::SYSTEM, "a node without the catalog is none");
         let now = self.clock.monotonic_ns();
         if let Err(refused) = self.machine.remove_group(now, gid) {
             return Ok(Err(refused.into()));
         }
-        // Its last records, which the machine still has, come before the word that it is gone.
+        // The group's last records, still in the machine, must precede the drop record.
         self.take_ready(now)?;
         self.log.push(&[Record::Drop { stream: Stream(gid.0) }])?;
         self.applier.remove(gid);
@@ -105,7 +105,7 @@ impl Replication {
     }
 }
 
-/// Adds every group of the log to the machine; returns where the tables stand.
+/// Adds every group in the log to the machine, and returns each one's applied mark.
 pub(super) fn restore_groups(
     machine: &mut Machine,
     engine: &Engine,

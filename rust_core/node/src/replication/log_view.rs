@@ -8,8 +8,8 @@ use phantom_raft::{Entries, Entry};
 
 use super::error::{Error, Result};
 
-/// Lends a log to the machine. An error of the log is kept and told by `finish`; meanwhile the
-/// machine is told that there is nothing to read.
+/// Lets the machine read the log. A read error looks like an empty read to the machine, and is
+/// returned by `finish`.
 pub struct LogView<'a> {
     log: &'a Log,
     failed: RefCell<Option<Error>>,
@@ -21,7 +21,7 @@ impl<'a> LogView<'a> {
         Self { log, failed: RefCell::new(None) }
     }
 
-    /// Whether all reads went well.
+    /// Returns the error of a failed read, if there was one.
     pub fn finish(self) -> Result<()> {
         self.failed.into_inner().map_or(Ok(()), Err)
     }

@@ -1,31 +1,35 @@
 //! Replication of one node: all its groups over one log, one engine and one clock.
 //!
-//! `Replication` joins the parts and decides nothing that they do not: `phantom_raft` says what
-//! must be logged, sent and applied; the log makes it durable; the apply worker puts committed
-//! entries into `phantom_lsm`; the clock stamps frames and bounds itself over restarts. What sits
-//! on top (requests, sessions, Python's pump) uses it so:
+//! `Replication` only connects its parts. `phantom_raft` decides what is logged, sent and applied;
+//! the log makes it durable; the apply worker writes committed entries to `phantom_lsm`; and the
+//! clock timestamps frames and stays monotonic across restarts. The layers above use it as follows:
 //!
-//! - `form` once in a directory's life, then `open`, then `poll` again and again: when the
-//!   runtime's `wakefd` is readable, after `feed` or a verb, and after `Effects::sleep_ns` at the
-//!   latest. `poll` never waits for a disk. An error of `poll` ends the process: a failed sync is
-//!   never tried again.
-//! - `propose` an entry where this node leads; the token comes back in `Effects::done`, as
-//!   `Committed` only once the entry is applied here. `barrier` in any group, on any node: a leader
-//!   with a lease answers at once, else the token comes back in `Effects::barriers`, open once this
-//!   node has applied what it needs.
-//! - `Effects::out` names streams with bytes: `take_out` them. Bytes of a peer go into `feed`,
-//!   which may take fewer than it is given. `connected` and `disconnected` frame every link.
-//! - `send` carries requests, replies and control messages beside Raft's; they come out of
-//!   `Effects::received` on the other side. Links keep order and lose only by breaking.
-//! - `Settings::observer` is told of every applied batch, on the apply worker. What it is not told
-//!   after a restart is in the engine: read it between `open` and the first `poll`.
-//! - A full disk is minded here (room.rs): proposals are refused, leaderships handed over.
-//! - `tick_hlc` stamps; `None` means that the disk is too slow to cover a stamp: wait for `poll`.
+//! - Call `form` once per directory, then `open`, then `poll` repeatedly: when the runtime's
+//!   `wakefd` is readable, after `feed` or a command, and after `Effects::sleep_ns` at the latest.
+//!   `poll` never waits for the disk. An error from it ends the process, because a failed sync is
+//!   never retried.
+//! - `propose` an entry where this node leads. Its token returns in `Effects::done`, as `Committed`
+//!   only once the entry is applied here.
+//! - Request a `barrier` in any group, on any node. A leader with a lease answers at once;
+//!   otherwise the token returns in `Effects::barriers` once this node has applied enough.
+//! - `Effects::out` lists streams with bytes for `take_out`. A peer's bytes go into `feed`, which
+//!   may consume fewer than it is given. Report every link with `connected` and `disconnected`.
+//! - `send` carries requests, replies and control messages, which arrive in the peer's
+//!   `Effects::received`. Links keep order, and lose messages only by breaking.
+//! - `Settings::observer` receives every applied batch. Batches flushed before a restart are not
+//!   repeated: read their state from the engine between `open` and the first `poll`.
+//! - On a full disk (`room`), proposals are refused and leadership is transferred.
+//! - `tick_hlc` issues timestamps. `None` means that the clock's bound is not durable yet: retry
+//!   after `poll`.
 //!
-//! Rules kept here: nothing is released above the engine's durable position; votes, acknowledgements
-//! and reads wait after a restart until the clock has passed `hlc_bound` (R17), and no frame shows a
-//! stamp that is not covered, but heartbeats and their answers leave without one;
-//! a round's stamp is ticked before its frames are stamped (R14).
+//! Invariants:
+//!
+//! - No entry above the engine's durable position is released.
+//! - After a restart, votes, acknowledgements and reads wait until the clock has passed its stored
+//!   bound.
+//! - No frame carries a timestamp above the durable bound; heartbeats and their answers can be sent
+//!   without one.
+//! - A read-index round gets its timestamp before its frames get theirs.
 
 mod clock;
 mod drive;
@@ -73,7 +77,7 @@ use crate::frame::Route;
 use crate::link::Link;
 use crate::runtime::{Mailbox, Runtime};
 
-/// How a node is opened.
+/// The settings with which replication is opened.
 pub struct Settings {
     /// The cluster that the directory must belong to; `None` takes any.
     pub cluster: Option<u64>,
@@ -85,18 +89,19 @@ pub struct Settings {
     pub memtable_bytes: usize,
     /// Size of a log segment in bytes, a multiple of 32 KiB.
     pub segment_bytes: u32,
-    /// Size of the log in bytes beyond which entries go although a member lacks them.
+    /// The log size in bytes beyond which entries are released even though a member lacks them.
     pub log_bytes_max: u64,
-    /// Free disk in bytes below which nothing is proposed; `None`: 2 %, 256 MiB to 4 GiB.
+    /// The free space in bytes below which writes are refused; `None` means 2% of the disk, from
+    /// 256 MiB to 4 GiB.
     pub disk_reserve: Option<u64>,
-    /// Entries of a group are released when there are so many, or when a segment may go for it:
-    /// each release is a log record.
+    /// A group's entries are released in batches of this many, or when that frees a segment,
+    /// because each release costs a log record.
     pub release_entries: u64,
-    /// Bound of each out-queue to a peer, and of what came and was not taken, in bytes.
+    /// The limit in bytes of each send queue, and of received messages that were not taken yet.
     pub queue_bytes_max: usize,
-    /// Cores of the machine: flush and compaction workers follow from it.
+    /// The number of cores, which determines the number of flush and compaction workers.
     pub cores: usize,
-    /// Told of every applied batch.
+    /// Receives every applied batch.
     pub observer: Box<dyn Observer>,
 }
 
@@ -118,7 +123,7 @@ impl Default for Settings {
     }
 }
 
-/// What `poll` has for the outside.
+/// The output of `poll`.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// Peers and streams with bytes for `take_out`.
@@ -129,11 +134,11 @@ pub struct Effects {
     pub barriers: Vec<BarrierAnswer>,
     /// Requests, replies and control messages of peers, in order per link.
     pub received: Vec<Received>,
-    /// What happened.
+    /// Raft events.
     pub events: Vec<Event>,
-    /// The disk has another room than before.
+    /// The disk's state, if its free space level changed.
     pub disk: Option<DiskReport>,
-    /// What happened to the clock.
+    /// Clock events.
     pub clock: Vec<ClockNews>,
     /// Whether anything was done.
     pub moved: bool,
@@ -173,7 +178,7 @@ pub struct Replication {
     barriers: Barriers,
     applier: Arc<Applier>,
     engine_worker: Arc<EngineWorker>,
-    /// Only a bell: the log is asked itself.
+    /// Only a waker: the durable position is read from the log itself.
     log_moved: Mailbox<()>,
     reports: Mailbox<Report>,
     marks: Map<GroupId, Mark>,
@@ -181,27 +186,27 @@ pub struct Replication {
     received_bytes: usize,
     log_bytes_max: u64,
     release_entries: u64,
-    /// Up to where the log must be durable before a look at its segments is worth while.
+    /// The log address that must be durable before segments can be reclaimed.
     reclaim_at: Option<Lsn>,
     queue_bytes_max: usize,
     next_release: Nanos,
-    /// When each connected peer is told of the clock next.
+    /// When each connected peer is due its next clock report.
     reports_due: Map<NodeId, Nanos>,
-    /// Between two of them.
+    /// The interval between clock reports.
     report_every: Nanos,
     syncs: SyncWatch,
     /// Bytes of entries that this start applies again: tables did not hold them.
     replayed_bytes: u64,
     watch: RoomWatch,
-    /// The last turn ended by its budget.
+    /// The last turn ran out of its time budget.
     has_more: bool,
     /// Why the node must end.
     failed: Option<Error>,
 }
 
 impl Replication {
-    /// Opens a formed directory: replays the log, counts the start, serves the workers. Durable
-    /// effects: the incarnation. `random` spreads election timeouts.
+    /// Opens a formed directory: replays the log, durably increments the incarnation and starts the
+    /// workers. `random` spreads election timeouts.
     pub fn open(
         fs: Arc<dyn Vfs>,
         dir: &Path,
@@ -272,7 +277,7 @@ impl Replication {
             queue_bytes_max: settings.queue_bytes_max,
             next_release: 0,
             reports_due: Map::new(),
-            // On far networks too: what is known of clocks gets loose with age.
+            // Even on a WAN, because clock estimates loosen with age.
             report_every: Network::Lan.heartbeat_ns(),
             syncs: SyncWatch::default(),
             replayed_bytes,
@@ -319,11 +324,11 @@ fn open_engine(
 pub struct Barriers {
     /// Opened at once, by a lease.
     pub by_lease: u64,
-    /// Waited for: a round, or word of the leader.
+    /// Needed a round, or a request to the leader.
     pub by_round: u64,
 }
 
-/// What the directory was formed as, written as this release writes it.
+/// Reads and checks the directory's formation, upgrading it to this release's version.
 fn own_formation(log: &Log, cluster: Option<u64>) -> Result<Formation> {
     let formation = read_formation(log)?;
     if let Some(expected) = cluster.filter(|cluster| *cluster != formation.cluster) {

@@ -1,4 +1,4 @@
-//! Links to peers: bytes in, bytes out, and the messages that travel beside Raft's.
+//! Peer links: bytes in and out, and the messages of the layers above Raft.
 
 use phantom_base::{Nanos, NodeId};
 use phantom_raft::{Body, Message, Parcel};
@@ -17,12 +17,12 @@ pub struct Received {
     pub from: NodeId,
     /// Requests, replies or control.
     pub section: Section,
-    /// What it says.
+    /// The message.
     pub bytes: Vec<u8>,
 }
 
-/// Checks what would be logged. An entry that does not read must never be: once it is, each start
-/// of this node ends at it.
+/// Checks entries before they are logged. A malformed entry in the log would stop this node at
+/// every start.
 fn check_entries(parcel: &Parcel) -> Result<(), MalformedEntry> {
     match parcel {
         Parcel::Group(Message { body: Body::Append { entries, .. }, .. }) => {
@@ -33,8 +33,8 @@ fn check_entries(parcel: &Parcel) -> Result<(), MalformedEntry> {
 }
 
 impl Replication {
-    /// A link to `peer` is up; the handshake said that it is in its `incarnation`-th life, and what
-    /// its release can read (`FEATURES`). A link that was up before is replaced: what waited for it is dropped.
+    /// Reports a new link to `peer`, with the `incarnation` and `features` from its handshake. It
+    /// replaces any older link, whose queued data is dropped.
     pub fn connected(
         &mut self,
         peer: NodeId,
@@ -51,8 +51,8 @@ impl Replication {
         Ok(())
     }
 
-    /// The link to `peer` is down. What came over it and was not taken yet is dropped with it: its
-    /// names of flows mean nothing on the next link.
+    /// Reports that the link to `peer` is down. Its received but untaken messages are dropped,
+    /// because their flow ids mean nothing on the next link.
     pub fn disconnected(&mut self, peer: NodeId) {
         if let Some(link) = self.links.get_mut(&peer) {
             link.disconnect();
@@ -63,9 +63,8 @@ impl Replication {
         }
     }
 
-    /// Takes bytes of a peer; returns how many. Fewer than given means that what came before was
-    /// not taken out of `Effects::received`: offer the rest again after the next `poll`. After an
-    /// error the link is closed.
+    /// Consumes a peer's bytes, and returns how many. Fewer than given means that
+    /// `Effects::received` is full: offer the rest after the next `poll`. An error closes the link.
     pub fn feed(&mut self, peer: NodeId, stream: u8, bytes: &[u8]) -> Result<usize, BadFrame> {
         if self.received_bytes >= self.queue_bytes_max {
             return Ok(0);
@@ -90,14 +89,14 @@ impl Replication {
         let clocks = self.link(peer)?.contents(stream, frame, Section::Clock);
         let reports = clocks.map(ClockReport::decode).collect::<Result<Vec<_>, _>>()?;
         for report in reports {
-            // First: it may say why the stamp beside it is so far ahead.
+            // Handle reports first: one may explain why the frame's timestamp is so far ahead.
             self.stamps.hear(peer, report, &*self.clock);
             self.machine.set_network(self.stamps.network());
             if self.stamps.peers().is_asking(peer) {
                 self.reports_due.insert(peer, 0);
             }
         }
-        // Before anything that it carries is acted on: no path forgets the clock (C10).
+        // Merge the sender's clock before acting on any message, so that no path can skip it.
         self.stamps.merge(frame.hlc, &*self.clock)?;
         self.tell_time();
         let now = self.clock.monotonic_ns();
@@ -121,11 +120,12 @@ impl Replication {
         self.links.get_mut(&peer).ok_or(BadFrame::NoLink(peer))
     }
 
-    /// Takes frames for a peer, `limit` bytes at most but at least one frame; `None` if nothing
-    /// waits. While the clock may not be shown, since its bound is not durable, only signs of life
-    /// and what travels beside Raft leave, with no stamp: nobody's time depends on them. While the
-    /// peer does not know yet how the clocks differ, or takes nothing, only signs of life do: it would
-    /// close the link, or drop what comes.
+    /// Takes frames for a peer, at most `limit` bytes but at least one frame; `None` if there are
+    /// none.
+    ///
+    /// While the clock's bound is not durable, only liveness messages and those that need no
+    /// timestamp are sent. Until the peer knows the clock offset and is settled, only liveness
+    /// messages are sent, because it would close the link or drop the rest.
     pub fn take_out(&mut self, peer: NodeId, stream: u8, limit: usize) -> Option<Vec<u8>> {
         let stamp = self.stamps.present(&*self.clock);
         let is_acquainted = self.stamps.peers().is_acquainted(peer);
@@ -144,7 +144,7 @@ impl Replication {
         (!out.is_empty()).then_some(out)
     }
 
-    /// What the peer is to be told of the clock now, if it is.
+    /// The clock report for a peer, if one is due.
     fn due_report(&mut self, peer: NodeId) -> Option<Vec<u8>> {
         let now = self.clock.monotonic_ns();
         let due = self.reports_due.get_mut(&peer).filter(|at| **at <= now)?;
@@ -152,7 +152,8 @@ impl Replication {
         Some(self.stamps.report(peer, &*self.clock).encode())
     }
 
-    /// Sends a message beside Raft's; refused whole if the peer is away or its queue is full.
+    /// Queues a request, reply or control message; refused whole if the peer is disconnected or its
+    /// queue is full.
     pub fn send(
         &mut self,
         peer: NodeId,
@@ -165,14 +166,14 @@ impl Replication {
         self.links.get_mut(&peer).ok_or(QueueFull)?.send(stream, section, bytes)
     }
 
-    /// Whether the peer has said anything within `patience`: it lives, and runs.
+    /// Whether a frame has arrived from the peer within `patience`.
     pub fn hears(&self, peer: NodeId, patience: Nanos) -> bool {
         let now = self.clock.monotonic_ns();
         let heard_at = self.links.get(&peer).and_then(Link::heard_at);
         heard_at.is_some_and(|at| now.saturating_sub(at) < patience)
     }
 
-    /// Whether the peer has shaken hands.
+    /// Whether the link to the peer is up.
     pub fn is_connected(&self, peer: NodeId) -> bool {
         self.links.get(&peer).is_some_and(Link::is_connected)
     }

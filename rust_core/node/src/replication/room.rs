@@ -1,16 +1,14 @@
-//! The room on the node's disk: looked at aside, judged here, minded by the groups.
+//! Monitors the disk's free space, and restricts writes and leadership when it is low.
 //!
-//! A part of the disk is a *reserve* for flushes, compactions, terms and votes. A worker asks how
-//! much is free, four times a second and whenever the log has grown by a part of the reserve; no
-//! write waits for the answer. Under the reserve (`Short`) groups propose only what makes room, and
-//! other nodes are told; under half of it (`Scarce`) they propose nothing, and under a quarter (`None`)
-//! entries of leaders are not taken either. All end with
-//! an eighth of the reserve more than they began with, so that one file that comes and goes does
-//! not make a node waver.
+//! Part of the disk is a *reserve* for flushes, compactions, terms and votes. A worker measures
+//! free space four times a second and whenever the log has grown by a fraction of the reserve; no
+//! write waits for it. Below the reserve (`Short`), only entries that free space are proposed, and
+//! other nodes are notified. Below half of it (`Scarce`) nothing is proposed, and below a quarter
+//! (`None`) leaders' entries are not stored either. Leaving a level takes an extra eighth of the
+//! reserve, so that one temporary file cannot make the level flap.
 //!
-//! Groups that a full node leads are handed over: first whatever is in flight is answered and a
-//! member with room has caught up, then leadership is given up. If it comes back all the same, it
-//! stays for a while.
+//! A full node transfers the leadership of its groups, once proposals in flight are answered and a
+//! member with enough space has caught up. If it is elected again, it keeps leading for a while.
 
 use std::io;
 use std::sync::Arc;
@@ -24,41 +22,41 @@ use super::Replication;
 use crate::REMOVALS;
 use crate::runtime::{Mailbox, Pool, Runtime};
 
-/// Between two looks.
+/// The interval between measurements.
 const LOOK_EVERY_NS: Nanos = 250_000_000;
-/// The log may grow by this part of the reserve between two looks.
+/// Free space is measured early once the log has grown by this fraction of the reserve.
 const LOOK_PART: u64 = 64;
 /// Under this part of the reserve not even deletes are proposed.
 const SCARCE_PART: u64 = 2;
 /// Under this part of the reserve no entry is taken.
 const NONE_PART: u64 = 4;
-/// So much of the reserve more must be free again before a state ends.
+/// The extra fraction of the reserve that must be free to leave a level.
 const MARGIN_PART: u64 = 8;
 /// How long writes wait for a leadership to be handed over before they are refused.
 const LEAVE_NS: Nanos = 2_000_000_000;
 /// How long a leadership that was given up and came back is kept.
 const KEEP_NS: Nanos = 10_000_000_000;
 
-/// What is known of the disk; sizes in bytes.
+/// The disk's last measured state; sizes in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskReport {
-    /// What it has room for.
+    /// The free space level.
     pub room: Room,
-    /// Free when it was last looked at.
+    /// The free space.
     pub free: u64,
-    /// Its size.
+    /// The disk's size.
     pub total: u64,
-    /// What is kept for the node itself.
+    /// The space reserved for the node itself.
     pub reserve: u64,
 }
 
 impl DiskReport {
-    /// Whether it is under its reserve.
+    /// Whether free space is below the reserve.
     pub fn is_short(&self) -> bool {
         self.room != Room::Enough
     }
 
-    /// The report after a look.
+    /// The report after a measurement.
     fn after(&self, space: Space, said: Option<u64>) -> Self {
         let Space { free, total } = space;
         let reserve = disk_reserve(said, total);
@@ -79,9 +77,9 @@ impl DiskReport {
 /// A group that this node should no longer lead.
 #[derive(Clone, Copy, Debug, Default)]
 struct Leaving {
-    /// Since when there is somebody to hand it to.
+    /// Since when a transfer target has existed.
     since: Option<Nanos>,
-    /// It is kept until then.
+    /// No new transfer starts before this time.
     kept_until: Nanos,
 }
 
@@ -93,14 +91,14 @@ pub(super) struct RoomWatch {
     looks: Mailbox<io::Result<Space>>,
     is_looking: bool,
     next_look: Nanos,
-    /// Where the log ended at the last look, and where it ends now.
+    /// The log's end at the last measurement, and now.
     looked_at: Lsn,
     log_end: Lsn,
     leaving: Map<GroupId, Leaving>,
 }
 
 impl RoomWatch {
-    /// Looks for the first time. `said` replaces the reserve that follows from the disk's size.
+    /// Takes the first measurement. `said` overrides the reserve derived from the disk's size.
     pub fn open(fs: Arc<dyn Vfs>, said: Option<u64>, runtime: &Runtime) -> io::Result<Self> {
         let unknown = DiskReport { room: Room::Enough, free: 0, total: 0, reserve: 0 };
         let report = unknown.after(fs.space()?, said);
@@ -121,17 +119,18 @@ impl RoomWatch {
         self.report
     }
 
-    /// When to look again; never while it is looked.
+    /// When to measure next; never while a measurement is running.
     pub fn next_look(&self) -> Nanos {
         if self.is_looking { Nanos::MAX } else { self.next_look }
     }
 
-    /// The log ends here now.
+    /// Records the log's new end.
     pub fn pushed(&mut self, end: Lsn) {
         self.log_end = self.log_end.max(end);
     }
 
-    /// Takes a look's answer and asks for the next if it is due; whether it did either.
+    /// Takes a measurement's result and starts the next if it is due; returns whether it did
+    /// either.
     fn look(&mut self, now: Nanos, runtime: &Runtime) -> bool {
         let mut moved = false;
         for space in self.looks.take() {
@@ -139,7 +138,7 @@ impl RoomWatch {
             self.is_looking = false;
             match space {
                 Ok(space) => self.report = self.report.after(space, self.said),
-                // A disk that does not even tell fails in other ways soon; what was known stands.
+                // Keep the last report: a disk that fails here will soon fail in other ways.
                 Err(_) => mark!("disk_did_not_tell_its_room"),
             }
         }
@@ -163,8 +162,9 @@ impl Replication {
         self.watch.report()
     }
 
-    /// Whether this node's disk is full and the group is about to be led by another node, or may be
-    /// as soon as the members have told how theirs are: what is refused now will be taken there.
+    /// Whether this node's disk is full and it is about to transfer the group's leadership, or may
+    /// do so once the members report their free space. A refused write can then be retried on the
+    /// new leader.
     pub fn is_leaving(&mut self, gid: GroupId) -> bool {
         let now = self.clock.monotonic_ns();
         let leaving = self.watch.leaving.get(&gid).copied().unwrap_or_default();
@@ -173,7 +173,7 @@ impl Replication {
         self.disk().is_short() && (has_heir || self.machine.awaits_room(now, gid))
     }
 
-    /// Looks at the disk if that is due, and acts on what it says; whether there was anything.
+    /// Measures free space if due and acts on it; returns whether there was any work.
     pub(super) fn mind_room(&mut self, now: Nanos) -> bool {
         let before = self.disk().room;
         let moved = self.watch.look(now, &self.runtime);
@@ -186,7 +186,8 @@ impl Replication {
         moved
     }
 
-    /// Tells everybody; a full disk gets back what flushed memtables and released entries hold.
+    /// Publishes a new free space level. On a full disk it also flushes, so that log entries can be
+    /// released.
     pub(super) fn room_changed(&mut self) {
         let report = self.disk();
         self.tell_room();
@@ -198,7 +199,8 @@ impl Replication {
         }
     }
 
-    /// Tells the groups. Beside a release that knows one kind of full disk alone, it is that kind.
+    /// Passes the level to the Raft machine. `Short` counts as `Scarce` while some member's release
+    /// cannot distinguish them.
     pub(super) fn tell_room(&mut self) {
         self.machine.set_room(match self.disk().room {
             Room::Short if self.named_by_all() & REMOVALS == 0 => Room::Scarce,
@@ -206,7 +208,7 @@ impl Replication {
         });
     }
 
-    /// Has the memtable written to a table, however little it holds.
+    /// Starts a flush of the memtable, however little it holds.
     pub fn flush(&self) {
         self.engine.freeze();
         self.engine_worker.ring();

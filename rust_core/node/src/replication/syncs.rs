@@ -1,28 +1,28 @@
-//! How long logs take to be durable, here and elsewhere.
+//! Adapts to the sync latency of the members' logs.
 //!
-//! Votes wait for syncs, so elections are given a time that follows the median of the members': where
-//! all are slow, none is dead. A leader that is slow alone gives its groups up, for each write waits
-//! for its own sync too; it gets them back only if nobody else takes them.
+//! Votes wait for syncs, so elections allow for the members' median latency: uniformly slow disks
+//! must not look like failures. A leader that alone is slow steps down, because every write also
+//! waits for the leader's own sync. It leads again only if no other member takes over.
 
 use phantom_base::{GroupId, Map, Nanos, mark};
 
 use super::Replication;
 
-/// Between two looks.
+/// The interval between checks.
 const LOOK_EVERY_NS: Nanos = 50_000_000;
 /// Slower syncs than this do not lengthen elections any more.
 const PACE_MAX_NS: Nanos = 2_000_000_000;
-/// So many times the median is slow alone,
+/// A node is an outlier if its syncs take this many times the median.
 const SLOW_TIMES: u64 = 4;
-/// unless it is quicker than this all the same.
+/// Syncs faster than this never make a node an outlier.
 const SLOW_FROM_NS: Nanos = 200_000_000;
-/// A single sync says that a disk is slow when it has taken so long: by then the others, each of which
-/// extends its clock's bound twice a second, have told whether theirs are slow, too.
+/// A single pending sync marks the disk as slow after this long. By then the other members, which
+/// sync their clock bounds twice a second, have reported whether they are slow too.
 const STALL_NS: Nanos = 1_500_000_000;
 /// How long a leadership that was given up and came back is kept.
 const KEEP_NS: Nanos = 10_000_000_000;
 
-/// Watches the pace of the log.
+/// Monitors the log's sync latency.
 #[derive(Debug, Default)]
 pub(super) struct SyncWatch {
     next_look: Nanos,
@@ -30,27 +30,28 @@ pub(super) struct SyncWatch {
 }
 
 impl SyncWatch {
-    /// When it is to be looked again.
+    /// When the next check is due.
     pub fn next_look(&self) -> Nanos {
         self.next_look
     }
 }
 
-/// Between the slower and the quicker half; the upper of two in the middle.
+/// The median; the upper one for an even count.
 fn median(mut times: Vec<Nanos>) -> Nanos {
     times.sort_unstable();
     times.get(times.len() / 2).copied().unwrap_or_default()
 }
 
 impl Replication {
-    /// Looks at the pace of the members' logs if that is due, and acts on it.
+    /// Checks the members' sync latencies if due, and acts on them.
     pub(super) fn mind_syncs(&mut self, now: Nanos) {
         if now < self.syncs.next_look {
             return;
         }
         self.syncs.next_look = now + LOOK_EVERY_NS;
         let pace = self.log.pace(now);
-        // All members do not find out in the same moment that their disks have become slow.
+        // Include recent syncs: members do not all notice at once that their disks have become
+        // slow.
         self.stamps.set_sync(pace.usual.max(pace.recent));
         self.mind_silence(pace.pending);
         let usual = median(self.stamps.syncs(now));
@@ -65,7 +66,8 @@ impl Replication {
         let gids: Vec<GroupId> = self.machine.groups().collect();
         for gid in gids {
             let is_kept = self.syncs.kept_until.get(&gid).is_some_and(|until| now < *until);
-            // While its disk hangs nothing leaves here that could catch an heir up.
+            // Step down rather than transfer: while the disk hangs, no entries can be sent to a
+            // target.
             if !is_kept && self.machine.has_successor(now, gid) {
                 mark!("slow_leader_gave_up");
                 self.syncs.kept_until.insert(gid, now + KEEP_NS);

@@ -1,4 +1,4 @@
-//! The verbs: wishes that may be refused, and questions.
+//! Replication's commands, which may be refused, and its queries.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ impl Replication {
         self.refuse_while_starting()?;
         refuse_unnamed(entry.kind.needs(), self.named_by_all())?;
         let now = self.clock.monotonic_ns();
-        // A full leader that has an heir must come to rest.
+        // A full leader with a transfer target must drain its proposals.
         if entry.is_removal && !(self.disk().is_short() && self.is_leaving(gid)) {
             return Ok(self.machine.propose_removal(now, gid, entry.bytes, token)?);
         }
@@ -44,12 +44,12 @@ impl Replication {
         gids.iter().map(begin).collect()
     }
 
-    /// Begins elections that the control plane, which does not come, has not begun.
+    /// Starts elections that the control plane, being unresponsive, has not started.
     pub fn campaign_alone(&mut self, gids: &[GroupId]) {
         let now = self.clock.monotonic_ns();
         if self.stamps.is_settled() {
             for gid in gids {
-                // Refused where somebody leads meanwhile.
+                // Refused if a leader was elected meanwhile.
                 let _ = self.machine.campaign_alone(now, *gid);
             }
         }
@@ -60,7 +60,7 @@ impl Replication {
         self.machine.elections()
     }
 
-    /// How often this node has withdrawn what it had promised another.
+    /// How often this node has withdrawn its support from another.
     pub fn withdrawals(&self) -> u64 {
         self.machine.withdrawals()
     }
@@ -71,22 +71,24 @@ impl Replication {
         Ok(self.machine.step_down(self.clock.monotonic_ns(), gid)?)
     }
 
-    /// Hands leadership of a group over as soon as a member misses nothing; nothing is proposed until
-    /// then. Where none catches up within an election timeout this node leads on: ask again.
+    /// Transfers a group's leadership as soon as a member has caught up, refusing proposals
+    /// meanwhile. If none catches up within an election timeout, this node keeps leading and the
+    /// caller may retry.
     pub fn leave(&mut self, gid: GroupId) -> std::result::Result<(), Refused> {
         self.leave_to(gid, NodeId::NONE)
     }
 
-    /// The same to one member alone; `NONE` is any.
+    /// Like `leave`, with a given transfer target; `NONE` means any.
     pub fn leave_to(&mut self, gid: GroupId, heir: NodeId) -> std::result::Result<(), Refused> {
         self.refuse_while_starting()?;
         Ok(self.machine.leave_to(self.clock.monotonic_ns(), gid, heir)?)
     }
 
-    /// A fresh stamp, if this node has a group's lease at it: no other has led the group by then.
+    /// A fresh timestamp, if this node's lease of the group covers it: no later leader exists at
+    /// that time.
     pub fn leased_stamp(&mut self, gid: GroupId) -> Option<Timestamp> {
         if self.links.is_empty() {
-            // There is no other, however late its disk or its election is.
+            // A single node has no rival, however slow its disk or its election is.
             return Some(self.hlc());
         }
         if self.leader(gid) != self.node() || !self.stamps.is_settled() {
@@ -109,8 +111,8 @@ impl Replication {
         if self.stamps.is_settled() { Ok(()) } else { Err(Refused::Starting) }
     }
 
-    /// A stamp above all that this node has issued or seen; `None` while the disk is too slow to
-    /// cover one.
+    /// Issues a timestamp above all that this node has issued or seen; `None` until the clock's
+    /// bound is durable.
     pub fn tick_hlc(&mut self) -> Option<Timestamp> {
         self.stamps.tick(&*self.clock)
     }
@@ -155,7 +157,7 @@ impl Replication {
         self.stamps.uncertainty_ms(self.clock.monotonic_ns())
     }
 
-    /// Whom this node follows in a group, itself included; `NONE` while nobody is known to lead.
+    /// The group's leader as known here, possibly this node; `NONE` if unknown.
     pub fn leader(&self, gid: GroupId) -> NodeId {
         self.machine.leader(gid)
     }
@@ -165,7 +167,7 @@ impl Replication {
         self.machine.term(gid)
     }
 
-    /// Broken invariants, in words; empty while all is well.
+    /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
         let mut broken = self.machine.check();
         for gid in self.machine.groups() {
@@ -178,12 +180,12 @@ impl Replication {
         broken
     }
 
-    /// What this directory was formed as.
+    /// The formation stored in this directory.
     pub fn formation(&self) -> &Formation {
         &self.formation
     }
 
-    /// The message that founded the cluster, as the control plane gave it; empty without one.
+    /// The bootstrap record, as the control plane supplied it; empty if there is none.
     pub fn charter(&self) -> Vec<u8> {
         self.log.node_state(node_slot::CHARTER).map_or_else(Vec::new, |bytes| bytes.to_vec())
     }
@@ -193,7 +195,7 @@ impl Replication {
         self.replayed_bytes
     }
 
-    /// Whose durations are in force: the slowest that any member was started with.
+    /// The network profile in use: the slowest that any member was started with.
     pub fn network(&self) -> Network {
         self.machine.network()
     }
@@ -218,14 +220,14 @@ impl Replication {
         &self.engine
     }
 
-    /// Gives up all leaderships and ends everything that waits; what followers should hear is in
-    /// `Effects::out`. Nothing is taken any more.
+    /// Steps down in all groups, ends all pending requests and refuses new ones. The last messages
+    /// to followers are in `Effects::out`.
     pub fn stop(&mut self) -> Result<Effects> {
         self.machine.stop(self.clock.monotonic_ns());
         self.poll(0)
     }
 
-    /// Makes everything durable and lets the workers go; the runtime may be closed then.
+    /// Syncs all state and stops the workers; the runtime may be closed afterwards.
     pub fn close(mut self) -> Result<()> {
         self.log_last_words()?;
         Ok(self.engine.sync()?)
@@ -233,7 +235,7 @@ impl Replication {
 }
 
 impl Drop for Replication {
-    /// Ends the services. What was not synced is the next start's to find.
+    /// Stops the services. Unsynced state is left to recovery at the next start.
     fn drop(&mut self) {
         self.applier.close();
         self.engine_worker.close();

@@ -1,4 +1,4 @@
-//! The inline runtime: everything that could be done now, one item at a time, by a seeded choice.
+//! The inline runtime for simulations: runs one ready item at a time, chosen by a seed.
 
 use std::sync::Arc;
 
@@ -42,9 +42,9 @@ pub struct Inline {
     background: Arc<JobQueue>,
     services: Mutex<Vec<Source>>,
     parse: Mutex<Option<Arc<ParseQueue>>>,
-    /// Whether jobs of the SQL pool wait, as behind one that takes long.
+    /// Whether SQL jobs are held back, to simulate a long job.
     sql_waits: AtomicBool,
-    /// Whether the log's worker waits, as in a sync that takes long.
+    /// Whether the log's worker is held back, to simulate a slow sync.
     log_waits: AtomicBool,
 }
 
@@ -87,7 +87,7 @@ impl Inline {
         self.log_waits.store(waits, Ordering::Relaxed);
     }
 
-    /// One or the other.
+    /// A seeded coin flip.
     pub fn draws(&self) -> bool {
         self.random.lock().below(2) == 0
     }

@@ -1,4 +1,4 @@
-//! How workers speak to the node: they post, it takes, and one bell rings for all.
+//! Mailboxes, through which workers send results to the node, and the one waker that they share.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use phantom_base as base;
 use phantom_base::sync::Mutex;
 use rustix::event::{EventfdFlags, eventfd};
 
-/// A bell with a descriptor for one who sleeps on it. Clones are the same bell.
+/// A waker, with a file descriptor that its owner can sleep on. Clones share their state.
 #[derive(Clone)]
 pub struct Bell(Arc<Inner>);
 
@@ -17,18 +17,18 @@ struct Inner {
 }
 
 impl Bell {
-    /// A bell that makes a descriptor readable.
+    /// Creates a waker backed by an eventfd.
     pub fn with_eventfd() -> std::io::Result<Self> {
         let fd = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         Ok(Self(Arc::new(Inner { bell: base::Bell::new(), fd: Some(fd) })))
     }
 
-    /// A bell that only remembers: in a simulation nobody sleeps.
+    /// Creates a waker without a descriptor, for simulations, which never sleep.
     pub fn silent() -> Self {
         Self(Arc::new(Inner { bell: base::Bell::new(), fd: None }))
     }
 
-    /// Rings; the descriptor becomes readable if somebody sleeps on it.
+    /// Signals the waker; the descriptor becomes readable if the owner is asleep.
     pub fn ring(&self) {
         if self.0.bell.ring() {
             self.wake();
@@ -42,39 +42,39 @@ impl Bell {
         }
     }
 
-    /// Its owner is about to wait for the descriptor. False if it has rung: then it does not wait.
+    /// Announces that the owner is about to wait on the descriptor. Returns false if a signal is
+    /// pending: the owner must then not wait.
     pub fn lie_down(&self) -> bool {
         self.0.bell.lie_down()
     }
 
-    /// Its owner waits no more, whatever has woken it.
+    /// Announces that the owner is awake, whatever woke it.
     pub fn get_up(&self) {
         self.0.bell.get_up();
     }
 
-    /// For an owner that will wait for the descriptor some time, and does nothing before: it is
-    /// readable if something was rung for.
+    /// Like `lie_down`, for an owner that will wait regardless: a pending signal makes the
+    /// descriptor readable.
     pub fn rest(&self) {
         if !self.lie_down() {
             self.wake();
         }
     }
 
-    /// Ends the ringing; whether it rang. What is posted from here on rings again.
+    /// Clears the signal, and returns whether it was set. Later posts set it again.
     pub fn hush(&self) -> bool {
         self.0.bell.hush()
     }
 
-    /// Whether it has rung since it was hushed.
+    /// Whether the waker was signalled since the last `hush`.
     pub fn has_rung(&self) -> bool {
         self.0.bell.has_rung()
     }
 
-    /// Makes the descriptor unreadable. Whoever found it readable calls this, though it may have been
-    /// woken for nothing.
+    /// Drains the descriptor. Call whenever it is readable, even after a spurious wakeup.
     pub fn empty(&self) {
         if let Some(fd) = &self.0.fd {
-            // Nothing to read is as good.
+            // It may be empty already.
             let _ = rustix::io::read(fd, &mut [0_u8; 8]);
         }
     }
@@ -102,13 +102,13 @@ impl<T> Mailbox<T> {
         Self { posted: Arc::default(), bell }
     }
 
-    /// Leaves `item` and rings.
+    /// Queues `item` and wakes the node.
     pub fn post(&self, item: T) {
         self.posted.lock().push(item);
         self.bell.ring();
     }
 
-    /// Everything posted since the last time, in order.
+    /// Takes all posted items, in order.
     pub fn take(&self) -> Vec<T> {
         std::mem::take(&mut self.posted.lock())
     }

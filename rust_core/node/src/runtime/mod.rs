@@ -1,13 +1,13 @@
-//! Who does a node's work: threads, or one job at a time under a seed.
+//! Runs a node's background work: on threads, or one job at a time under a seed.
 //!
-//! The rest of the node speaks of *jobs* (run once, on a pool) and *services* (asked for their next
-//! item again and again: the log's writes and syncs, apply, flushes). `Threads` gives each service a
-//! thread or more and each pool its workers. `Inline` makes no thread: `step` runs one item of a
-//! seeded choice among the ready, so that a simulation runs the shipped code in an order that the
-//! seed repeats. The parse pool is the exception: a pure function that needs a deep stack, it has
-//! its threads in both, and inline `submit` waits for it.
+//! Work consists of *jobs*, which run once on a pool, and *services*, which are polled for their
+//! next item (log writes and syncs, apply, flushes). `Threads` gives each service and each pool its
+//! own threads. With `Inline`, `step` runs one ready item chosen by the seed, so a simulation runs
+//! the shipped code in a repeatable order. The parse pool is the exception: parsing is a pure
+//! function that needs a deep stack, so it has threads in both modes, and an inline `submit` waits
+//! for it.
 //!
-//! What a worker has to say goes into a `Mailbox` and rings one eventfd; no worker calls into the
+//! Workers post their results to a `Mailbox`, which signals one eventfd. No worker touches the
 //! node's state.
 
 mod inline;
@@ -31,7 +31,7 @@ use threads::Threads;
 /// The stack of a parse worker: PostgreSQL's grammar recurses as deep as the text does.
 const PARSE_STACK_BYTES: usize = phantom_sql::parse::STACK_BYTES;
 
-/// The stack of a SQL worker: it compiles and evaluates what was bound, as deep as that may be.
+/// The stack of a SQL worker, which must fit the deepest expression that the binder accepts.
 const SQL_STACK_BYTES: usize = phantom_sql::bound::depth::STACK_BYTES;
 
 /// How many parse workers there are: parsing is rare. Only the first takes long texts.
@@ -54,7 +54,7 @@ pub enum Pool {
     Background,
 }
 
-/// Work that comes by itself. Shared by all threads that serve it.
+/// A continuing source of work, shared by all threads that serve it.
 pub trait Service: Send + Sync {
     /// Does one item; false if there was none.
     fn step(&self) -> bool;
@@ -92,14 +92,14 @@ impl Runtime {
         matches!(self.mode, Mode::Inline(_))
     }
 
-    /// Inline: whether jobs of the SQL pool wait, as they do behind one that takes long.
+    /// Inline only: holds back SQL jobs, to simulate a long job.
     pub fn let_sql_wait(&self, waits: bool) {
         if let Mode::Inline(inline) = &self.mode {
             inline.let_sql_wait(waits);
         }
     }
 
-    /// Inline: whether the log's worker waits, as it does in a sync that takes long.
+    /// Inline only: holds back the log's worker, to simulate a slow sync.
     pub fn let_log_wait(&self, waits: bool) {
         if let Mode::Inline(inline) = &self.mode {
             inline.let_log_wait(waits);
@@ -114,8 +114,8 @@ impl Runtime {
         }
     }
 
-    /// Hands work to the SQL pool, which does its steps in turn with the jobs of others. What is left
-    /// of it when the workers are let go is dropped.
+    /// Submits work to the SQL pool, which interleaves its steps with other jobs. Steps that remain
+    /// at shutdown are dropped.
     pub fn submit_turns(&self, steps: Steps) {
         match &self.mode {
             Mode::Threads(threads) => threads.submit_turns(steps),
@@ -123,8 +123,8 @@ impl Runtime {
         }
     }
 
-    /// Hands work to the parse pool, which does its steps in turn with those of others. What is long
-    /// holds up no short. Inline, it has ended when this returns.
+    /// Submits work to the parse pool, which interleaves its steps with other jobs. Long jobs never
+    /// block short ones. Inline, the work has finished when this returns.
     pub fn submit_steps(&self, steps: Steps, is_long: bool) {
         match &self.mode {
             Mode::Threads(threads) => threads.parse(steps, is_long),
@@ -149,8 +149,8 @@ impl Runtime {
         }
     }
 
-    /// Whether the node does itself what is small, rather than to have it done. Inline it is drawn, so
-    /// that both ways are gone.
+    /// Whether the node should do small tasks on its own thread. Inline the answer is random, so
+    /// that simulations cover both paths.
     pub fn does_at_once(&self) -> bool {
         match &self.mode {
             Mode::Threads(_) => true,
@@ -163,34 +163,36 @@ impl Runtime {
         Mailbox::new(self.bell.clone())
     }
 
-    /// Written to when something was posted for one who sleeps on it, and readable until it is read;
-    /// `None` inline.
+    /// The descriptor that becomes readable when a worker posts while the node sleeps, until it is
+    /// read; `None` inline.
     pub fn wakefd(&self) -> Option<BorrowedFd<'_>> {
         self.bell.fd()
     }
 
-    /// The node is about to wait for `wakefd`. False if something was posted: then it does not wait.
+    /// Announces that the node is about to wait on `wakefd`. Returns false if something was posted:
+    /// the node must then not wait.
     pub fn lie_down(&self) -> bool {
         self.bell.lie_down()
     }
 
-    /// It waits no more, whatever has woken it.
+    /// Announces that the node is awake, whatever woke it.
     pub fn get_up(&self) {
         self.bell.get_up();
     }
 
-    /// Lets the bell ring again. Call it before the mailboxes are emptied.
+    /// Clears the waker's signal, and returns whether it was set. Call before emptying the
+    /// mailboxes.
     pub fn hush(&self) -> bool {
         self.bell.hush()
     }
 
-    /// Whether something was posted since the bell was hushed.
+    /// Whether something was posted since the last `hush`.
     pub fn has_rung(&self) -> bool {
         self.bell.has_rung()
     }
 
-    /// Runs a job on a thread of its own and waits for it, `patience` at most; `None` if it has not
-    /// ended by then: it goes on, and nobody waits for it any more. Inline it is run here.
+    /// Runs a job on its own thread and waits at most `patience`. On timeout it returns `None` and
+    /// leaves the job running. Inline, the job runs on the calling thread.
     pub fn run_apart<T: Send + 'static>(
         &self,
         name: &'static str,

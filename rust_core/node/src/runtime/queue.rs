@@ -1,4 +1,5 @@
-//! What workers wait on: a queue of jobs, the two lanes of the parse pool, and a doorbell.
+//! The queues that workers wait on: a job queue, the parse pool's two lanes, and a waker for
+//! services.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -25,7 +26,7 @@ impl JobQueue {
         let mut waiting = self.waiting.lock();
         assert!(!waiting.closed, "a job after the runtime was closed");
         waiting.jobs.push_back(job);
-        // Before anybody is woken who wants it.
+        // Unlock first, so that the woken worker does not block on the mutex.
         drop(waiting);
         self.arrived.notify_one();
     }
@@ -46,8 +47,8 @@ impl JobQueue {
     fn step(&self, mut job: Steps) {
         if job() {
             let mut waiting = self.waiting.lock();
-            // Nobody is there any more who would take what it comes to. Nobody is woken for it either:
-            // whoever did this step takes the next job.
+            // After close, the job's result has no receiver. No wakeup is needed, because this
+            // worker takes the next job itself.
             if !waiting.closed {
                 waiting.jobs.push_back(job);
             }
@@ -81,8 +82,8 @@ struct Lanes {
     closed: bool,
 }
 
-/// Jobs of the parse pool. Short ones have a worker that takes no others, so that nobody's long texts
-/// hold up all; long ones do a step at a time, in turn.
+/// The jobs of the parse pool. One worker takes only short jobs, so that long texts cannot block
+/// every client. Long jobs take turns, one step at a time.
 #[derive(Default)]
 pub struct ParseQueue {
     lanes: Mutex<Lanes>,
@@ -137,7 +138,7 @@ struct Rung {
     closed: bool,
 }
 
-/// Tells a service's threads that there may be an item.
+/// The waker of a service's threads.
 #[derive(Default)]
 pub struct Doorbell {
     state: Mutex<Rung>,
@@ -145,7 +146,7 @@ pub struct Doorbell {
 }
 
 impl Doorbell {
-    /// There may be an item.
+    /// Wakes one thread, since there may be an item.
     pub fn ring(&self) {
         self.state.lock().rung = true;
         self.changed.notify_one();
@@ -157,7 +158,7 @@ impl Doorbell {
         self.changed.notify_all();
     }
 
-    /// Waits for a ring, at most `timeout`; false once closed.
+    /// Waits for a signal, at most `timeout`; false once closed.
     pub fn wait(&self, timeout: Duration) -> bool {
         let mut state = self.state.lock();
         if !state.rung && !state.closed {

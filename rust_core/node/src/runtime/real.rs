@@ -1,16 +1,16 @@
-//! The machine's clocks, threads and memory: the one file of this crate that may name them.
+//! The real clocks, threads and allocator. No other file of this crate may use them directly.
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use mimalloc::MiMalloc;
 use phantom_base::{Clock, Nanos, Spawner};
 
-/// What all memory of Rust comes from: a statement takes some dozen small pieces, and gives them back at
-/// once. The parser, which is C, and Python have the system's.
+/// The allocator for all Rust code, chosen because each statement makes dozens of small,
+/// short-lived allocations. The C parser and Python use the system allocator.
 #[global_allocator]
 static MEMORY: MiMalloc = MiMalloc;
 
-/// The machine's clocks; monotonic time begins when this is made.
+/// The system's wall clock and monotonic clock.
 pub struct RealClock {
     start: Instant,
 }
@@ -43,12 +43,13 @@ impl Clock for RealClock {
     }
 }
 
-/// How many arenas the system's allocator may keep. It would make eight a core, and each keeps what
-/// was freed in it: trees of large statements, which any of the parser's threads may have made.
+/// The limit on the system allocator's arenas. The default is eight per core, and each would retain
+/// the freed parse trees of large statements.
 #[cfg(target_env = "gnu")]
 const ARENAS: i32 = 2;
 
-/// Keeps freed memory together. Call it before there are threads; other allocators need none of it.
+/// Limits glibc's arenas so that freed memory is reused. Call before starting threads; other C
+/// libraries need nothing.
 #[allow(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
 pub fn share_arenas() {
     #[cfg(target_env = "gnu")]
@@ -58,26 +59,26 @@ pub fn share_arenas() {
     assert_eq!(is_set, 1, "the allocator knows its own option");
 }
 
-/// Gives freed memory back to the system: it keeps what lies between what is still held. It takes some
-/// milliseconds, in which threads that allocate wait, so it is for when much has become free.
+/// Returns freed memory to the system. This blocks allocating threads for some milliseconds, so
+/// call it only after much was freed.
 #[allow(unsafe_code, reason = "calls of two allocators; see the SAFETY comments")]
 pub fn trim() {
-    // SAFETY: it takes a truth value, and touches only memory that nobody holds.
+    // SAFETY: the call takes a boolean and touches only free memory.
     unsafe { libmimalloc_sys::mi_collect(true) };
     #[cfg(target_env = "gnu")]
-    // SAFETY: it takes a number, and touches only memory that nobody holds.
+    // SAFETY: the call takes a number and touches only free memory.
     let _ = unsafe { libc::malloc_trim(0) };
 }
 
-/// Ends the process with a code, past whatever else would be done at its end.
+/// Exits the process immediately, without running exit handlers.
 #[allow(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
 pub fn end_at_once(code: i32) -> ! {
     // SAFETY: it takes a number and does not come back.
     unsafe { libc::_exit(code) }
 }
 
-/// Makes threads of the operating system. One that panics takes the process along: a node
-/// without one of its workers is wrong, and a stopped one is repaired.
+/// Spawns operating system threads. A panic in one aborts the process: a node cannot run correctly
+/// without a worker, whereas a stopped node can recover.
 pub struct RealSpawner;
 
 struct AbortOnPanic;

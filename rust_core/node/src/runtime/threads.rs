@@ -1,4 +1,4 @@
-//! The threaded runtime: a thread or more a service, workers a pool, a count of who still runs.
+//! The threaded runtime: threads for each service and pool, and a count of those still running.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::{
     Job, PARSE_STACK_BYTES, PARSE_WORKERS, Pool, SQL_STACK_BYTES, Service, Steps, one_step,
 };
 
-/// How long a service sleeps at most before it looks again: what it waits on may have no bell.
+/// The longest that a service sleeps, since not every source of work has a waker.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 /// Threads that have started and not ended.
@@ -152,7 +152,7 @@ impl Threads {
         outcome.take()
     }
 
-    /// Waits for all workers. Services must have been told to end.
+    /// Waits for all workers to exit. The services must have been closed first.
     pub fn close(&self) {
         self.close_queues();
         self.alive.wait();
@@ -167,7 +167,7 @@ impl Threads {
 }
 
 impl Drop for Threads {
-    /// Lets the workers go, but does not wait: services may be served still.
+    /// Closes the job queues without waiting, since services may still be running.
     fn drop(&mut self) {
         self.close_queues();
     }

@@ -1,4 +1,4 @@
-//! The gateway of node 1; statements are for group 2.
+//! Script commands for the gateway of node 1; statements are for group 2.
 //!
 //! ```text
 //! leader N                         node N leads the group; 0 is nobody
@@ -237,7 +237,7 @@ fn said(message: &ToLeader) -> String {
     }
 }
 
-/// Whether the leader is believed to have what a transaction has written.
+/// Whether the gateway assumes that the leader has a transaction's writes.
 fn over(fragment: &Fragment) -> &'static str {
     if fragment.known.is_some() { ", over what it has" } else { "" }
 }

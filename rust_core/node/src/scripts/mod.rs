@@ -1,8 +1,8 @@
-//! Scripts of the machines above replication: blocks of commands, `----`, and what they print. The
-//! file's name is the claim.
+//! Script tests of the state machines above replication: blocks of commands, `----`, and their
+//! expected output. The file's name is the claim.
 //!
-//! `REWRITE=1 cargo test -p phantom_node scripts` writes the answers anew; the diff is read like code.
-//! Each machine says beside its scene what its commands are.
+//! `REWRITE=1 cargo test -p phantom_node scripts` regenerates the output; review the diff like
+//! code. Each machine's module lists its commands.
 
 mod gateway;
 mod leader;
@@ -17,11 +17,11 @@ use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Planned};
 use phantom_types::{EvalContext, Meter, TypeId};
 
-/// What a script troubles.
+/// The state machine that a script drives.
 trait Scene {
-    /// At the beginning.
+    /// The initial state.
     fn new() -> Self;
-    /// Carries a command out; what it prints goes behind `seen`.
+    /// Runs a command, appending its output to `seen`.
     fn run(&mut self, words: &[&str], seen: &mut Vec<String>);
 }
 

@@ -1,4 +1,4 @@
-//! Clusters of three and five under drawn trouble. `seeds` says which seeds run:
+//! Clusters of three and five nodes under random faults. `seeds` selects the seeds:
 //!
 //! ```text
 //! PHANTOM_SEED=7 cargo test -p phantom_node --test it chaos
@@ -11,7 +11,7 @@ use crate::seeds;
 use crate::trouble::{self, Trouble, sometimes, strength};
 use crate::world::{GROUPS, World};
 
-/// Runs are this many times as long as those of whole nodes, and have trouble as much more rarely.
+/// Runs are this many times as long as those of whole nodes, and faults as many times rarer.
 const RARITY: u64 = 2;
 
 struct Run {

@@ -1,4 +1,4 @@
-//! Who sees all nodes at once and says what must be true of them together.
+//! The checker of invariants across all nodes.
 
 use std::sync::Arc;
 
@@ -139,7 +139,7 @@ impl Judge {
         assert_eq!(known, mark.hash, "{gid} on {node}: divergence at {}", mark.index);
     }
 
-    /// A node went down: what it still owed nobody will answer.
+    /// Forgets the pending requests of a crashed node.
     pub fn forget(&mut self, tokens: &Set<u64>) {
         self.proposed.retain(|token, _| !tokens.contains(token));
         self.barriers.retain(|token, _| !tokens.contains(token));

@@ -1,9 +1,8 @@
 //! The links between simulated nodes.
 //!
-//! A link is two streams of bytes each way, as TCP gives them: in order on a stream, in any order
-//! between streams and peers, delayed, and lost only by losing all that follows until both ends
-//! connect again. Beyond what TCP does, packets may be repeated and bits may flip. Nothing here knows
-//! what the bytes say.
+//! A link is two byte streams each way, as with TCP: ordered within a stream, unordered across
+//! streams and peers, and delayed. A loss drops all later bytes until both ends reconnect. Unlike
+//! with TCP, packets may also be duplicated and bits may flip. The bytes are opaque here.
 
 use std::collections::VecDeque;
 

@@ -1,10 +1,10 @@
-//! Replication of several members in one process, on simulated disks, under a seed. Whole nodes are
-//! in the reactor's tests.
+//! Tests of replication with several members in one process, on simulated disks, under a seed.
+//! Whole nodes are tested in the reactor crate.
 //!
 //! ```text
 //! machines    nodes with disks and clocks, and what runs on them; links are what lies between
 //! trouble     what goes wrong with machines, drawn by the seed; seeds says which seeds
-//! world       machines with replication alone, and their judge: chaos, room and rules are its tests
+//! world       machines with replication alone, for the tests in `chaos`, `room` and `rules`
 //! trace       a seed gives the same run in every process
 //! threads     the same objects with real threads
 //! networks    nodes that were started with different networks

@@ -1,5 +1,5 @@
-//! Disks that fill and empty under a cluster: who leads, what is refused, and that nothing is lost.
-//! `seeds` says which seeds run.
+//! Tests of disks that fill and empty: leadership, refused writes and durability. `seeds` selects
+//! the seeds.
 
 use phantom_base::{Random, Set, Term};
 use phantom_node::replication::Refused;
@@ -13,7 +13,7 @@ use crate::seeds;
 use crate::world::{GROUPS, Replica, World};
 
 const ROWS: phantom_base::GroupId = GROUPS[1];
-/// Under this a disk is short; under a quarter of it no entry is taken.
+/// The disk reserve; below a quarter of it no entry is stored.
 const RESERVE: u64 = 2 << 20;
 const SHORT: u64 = RESERVE * 3 / 4;
 const ALMOST_NOTHING: u64 = RESERVE / 8;

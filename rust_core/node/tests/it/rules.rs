@@ -1,4 +1,4 @@
-//! Rules of a node that no fault is needed to test.
+//! Tests of a node's rules that need no fault injection.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ fn a_node_accepts_one_formation_in_its_life() {
     assert_eq!(form(&fs, dir, &formation(8), b""), Err(Error::AlreadyFormed { cluster: 7 }));
 }
 
-/// The release before would vote over promises.
+/// The previous release would vote in breach of promises.
 #[test]
 fn a_directory_of_the_release_before_opens_and_is_its_own_no_more() {
     let fs: Arc<dyn Vfs> = Arc::new(SimFs::new(1));
@@ -153,7 +153,7 @@ fn a_restarted_node_says_nothing_before_its_clock_has_passed_its_former_bound() 
     assert!(waited >= 400, "it is extended at half way, so half a second is left at least");
 }
 
-/// Logged, it would end this node now and at each start: nothing can be done with it.
+/// If logged, such an entry would stop this node now and at every start.
 #[test]
 fn an_entry_that_this_release_cannot_read_is_never_logged() {
     let mut world = started(3);
@@ -203,7 +203,7 @@ fn a_clock_too_far_ahead_closes_the_link() {
     assert!(matches!(other.feed(NodeId(1), 0, &bytes), Err(BadFrame::NoLink(_))));
 }
 
-/// Bytes of anybody: a link may close, the node goes on.
+/// Arbitrary bytes may close a link, but never stop the node.
 #[test]
 fn bytes_that_are_no_frames_only_close_the_link() {
     let mut world = started(3);

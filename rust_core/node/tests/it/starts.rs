@@ -78,7 +78,7 @@ fn three_nodes_that_were_killed_serve_within_five_seconds() {
         settle(&mut world, 1_234);
         let former = leader(&world, GROUPS[1]);
         (0..3).for_each(|n| world.crash(n, Crash::LoseAll));
-        // Without the leader that they have promised to help alone it is not over before.
+        // If their fortified leader stays down, followers must wait out their promises.
         let starting = (0..3).filter(|n| comes_back || *n != former);
         starting.for_each(|n| world.start(n));
         let ms = served_after(&mut world);
@@ -95,7 +95,8 @@ fn three_nodes_that_were_stopped_elect_by_their_timers() {
     assert!(ms <= 2_500, "it took {ms} ms");
 }
 
-/// Nobody has to say that a leader is dead: its support lapses, and the first to withdraw it stands.
+/// No failure detector is needed: the leader's support lapses, and the first node to withdraw it
+/// campaigns.
 #[test]
 fn a_dead_leader_is_replaced_when_its_support_has_lapsed() {
     for seed in 0..5 {

@@ -1,4 +1,4 @@
-//! The same objects with real threads: three nodes of one process, driven by their eventfds.
+//! Tests with real threads: three nodes in one process, driven by their eventfds.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ fn wait(nodes: &[Node], effects: &[Effects]) {
     poll(&mut fds, Some(&sleep)).unwrap();
     for node in nodes {
         node.runtime.get_up();
-        // Nothing to read is as good.
+        // It may be empty already.
         let _ = rustix::io::read(node.runtime.wakefd().unwrap(), &mut [0_u8; 8]);
     }
 }

@@ -1,5 +1,5 @@
-//! Replication on machines: groups of replicas without requests or sessions, and a judge who sees
-//! what each of them proposes, applies and is told.
+//! Simulated replication without requests or sessions, with a checker that sees every node's
+//! proposals, applied entries and answers.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -27,18 +27,18 @@ pub type World = Machines<Replica>;
 pub struct Replica {
     pub replication: Replication,
     pub runtime: Arc<Runtime>,
-    /// Tokens that this life owes an answer.
+    /// The tokens that this incarnation has not answered yet.
     owed: Set<u64>,
 }
 
 /// What all replicas of a world share.
 pub struct Common {
     pub judge: Arc<Mutex<Judge>>,
-    /// What nodes have told.
+    /// The events that nodes have reported.
     pub events: Vec<(NodeId, Event)>,
     pub log_bytes_max: u64,
     pub disk_reserve: Option<u64>,
-    /// What nodes are started with from now on.
+    /// The network profile of nodes started from now on.
     pub network: Network,
 }
 

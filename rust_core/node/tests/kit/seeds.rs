@@ -1,6 +1,7 @@
-//! Which seeds a simulation runs with, and what is said when one fails.
+//! Selects a simulation's seeds, and reports a failing one.
 //!
-//! `PHANTOM_SEEDS` is how many there are, from `PHANTOM_FIRST_SEED` on; `PHANTOM_SEED` is the only one.
+//! `PHANTOM_SEEDS` is the number of seeds, starting at `PHANTOM_FIRST_SEED`; `PHANTOM_SEED` runs
+//! only one.
 
 use std::panic::{RefUnwindSafe, catch_unwind};
 

@@ -1,8 +1,8 @@
-//! The trouble that any simulation may have, drawn by its seed: machines that fall, pause and whose
-//! clocks and disks are wrong, and links that break, delay and flip bits.
+//! Seeded fault injection for all simulations: crashes, pauses, wrong clocks, bad disks, and links
+//! that break, delay and flip bits.
 //!
-//! A run has about half of all kinds, each as often as the seed says, so that no kind hides another.
-//! What only one simulation has, it draws itself with `strength`.
+//! Each run enables about half of the fault kinds, at seeded rates, so that no kind masks another.
+//! A simulation draws the rates of its own faults with `strength`.
 
 use phantom_base::{Nanos, Random, SeededRandom};
 use phantom_vfs::{Crash, FaultScript};
@@ -15,7 +15,7 @@ const HANG_MAX: Nanos = 15_000 * MS;
 /// The farthest that a machine's time runs ahead at once.
 const JUMP_MAX: Nanos = 3_000 * MS;
 
-/// Nodes on machines, and what lies between them.
+/// A simulated cluster into which faults can be injected.
 pub trait Troubled {
     fn random(&mut self) -> &mut SeededRandom;
     fn count(&self) -> usize;
@@ -24,13 +24,13 @@ pub trait Troubled {
     fn start(&mut self, n: usize);
     fn crash(&mut self, n: usize, policy: Crash);
     fn pause(&mut self, n: usize, until: Nanos);
-    /// More time passes on it than elsewhere.
+    /// Advances a node's time relative to the others.
     fn run_ahead(&mut self, n: usize, by: Nanos);
-    /// Its wall clock is so far off.
+    /// Sets the offset of a node's wall clock.
     fn set_wall(&mut self, n: usize, offset_ns: i64);
-    /// Its log takes so long to be durable.
+    /// Sets a node's sync latency.
     fn set_sync(&mut self, n: usize, sync_ns: Nanos);
-    /// Nothing of it becomes durable before.
+    /// Stalls a node's syncs until then.
     fn hang(&mut self, n: usize, until: Nanos);
     fn set_faults(&mut self, n: usize, script: FaultScript);
     /// One in so many packets is slow, or has a bit flipped.
@@ -52,7 +52,7 @@ pub fn sometimes(random: &mut SeededRandom, one_in: u64) -> bool {
     one_in > 0 && random.one_in(one_in)
 }
 
-/// How often each kind comes: one in so many ticks; 0 is never.
+/// The rate of each fault kind: one in so many ticks; 0 is never.
 pub struct Trouble {
     crash: u64,
     pause: u64,
@@ -61,9 +61,9 @@ pub struct Trouble {
     lose: u64,
     clock: u64,
     jump: u64,
-    /// From this machine on there is a minority whose time runs ahead of the others'. Nobody believes
-    /// it until they have come as far. If a majority's did, the rest would be machines whose time
-    /// stands still, and no lease says how long that lasts.
+    /// The first machine of the minority whose time may run ahead; peers refuse their timestamps
+    /// until they catch up. If a majority ran ahead, time would in effect stand still on the rest,
+    /// which no lease can bound.
     hasty: usize,
     slow_disk: u64,
     hung_disk: u64,
@@ -72,7 +72,7 @@ pub struct Trouble {
     items_max: u64,
 }
 
-/// How often a kind of trouble comes in this run; 0 in every other run.
+/// Draws a fault's rate for this run; 0 in half of all runs.
 pub fn strength(random: &mut SeededRandom, least: u64, most: u64) -> u64 {
     if random.one_in(2) { 0 } else { least + random.below(most - least) }
 }
@@ -87,7 +87,7 @@ fn any_policy(random: &mut SeededRandom) -> Crash {
 }
 
 impl Trouble {
-    /// Draws what a run has. A longer run has it `rarity` times as rarely.
+    /// Draws a run's fault rates. `rarity` makes them rarer, for longer runs.
     pub fn draw(machines: &mut impl Troubled, rarity: u64) -> Self {
         let random = machines.random();
         let (slow, flip) = (strength(random, 5, 100), strength(random, 200, 5_200));
@@ -112,7 +112,7 @@ impl Trouble {
         }
     }
 
-    /// The trouble of one tick.
+    /// Injects one tick's faults.
     pub fn strike(&self, machines: &mut impl Troubled) {
         self.strike_a_node(machines);
         self.strike_a_link(machines);
@@ -212,7 +212,7 @@ pub fn set_clock(machines: &mut impl Troubled, n: usize, most_ms: i64) {
     machines.set_wall(n, offset * MS.cast_signed());
 }
 
-/// All trouble ends, and every node runs.
+/// Ends all faults and starts every node.
 pub fn end(machines: &mut impl Troubled) {
     machines.calm_links();
     for n in 0..machines.count() {
@@ -227,7 +227,7 @@ pub fn end(machines: &mut impl Troubled) {
     }
 }
 
-/// The power goes everywhere at once.
+/// Cuts the power of all machines at once.
 pub fn crash_all(machines: &mut impl Troubled) {
     for n in 0..machines.count() {
         let policy = any_policy(machines.random());

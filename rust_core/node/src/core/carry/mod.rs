@@ -1,7 +1,7 @@
-//! Carries out what the gateway and the leaders want done, until nothing is left of it.
+//! Executes the effects of the gateway and the leaders until none is left.
 //!
-//! Leaders go first: what a step wants of replication is done before the next step of any leader, so
-//! that what it has looked at is still so.
+//! Leaders' effects go first. A step's requests to replication run before the next step of any
+//! leader, so the state that the step has read is still current.
 
 mod shards;
 
@@ -20,7 +20,7 @@ use crate::link::STREAM_BULK;
 use crate::replication::{Received, Refused};
 
 impl NodeCore {
-    /// Carries everything out; whether there was anything.
+    /// Executes all pending effects; returns whether there were any.
     pub(super) fn carry(&mut self, now: Nanos) -> bool {
         let mut moved = false;
         loop {
@@ -116,7 +116,7 @@ impl NodeCore {
         }
     }
 
-    /// Hands over to the links what they have room for; whether anything still waits.
+    /// Passes as many queued parts to the links as they accept; returns whether any remain.
     pub(super) fn flush(&mut self) -> bool {
         let replication = &mut self.replication;
         self.parts
@@ -128,7 +128,8 @@ impl NodeCore {
         self.gateway.step(gateway::Input::Reply(from, flow, reply), context);
     }
 
-    /// Tells leaders what the machine has news of; before its barriers and proposals of the same poll.
+    /// Passes a Raft event to the group's leader. Call before handling the barriers and proposals
+    /// of the same poll.
     pub(super) fn heed(&mut self, event: &Event) {
         let (group, input) = match event {
             Event::BecameLeader { gid, term } => (*gid, Input::Led(*term)),
@@ -144,7 +145,7 @@ impl NodeCore {
         self.leaders.step(&mut self.replication, group, input);
     }
 
-    /// Takes the end of a barrier that a request has asked for.
+    /// Passes a barrier's outcome to the request that asked for it.
     pub(super) fn barrier_ended(
         &mut self,
         group: GroupId,
@@ -161,13 +162,13 @@ impl NodeCore {
         self.leaders.step(&mut self.replication, group, input);
     }
 
-    /// Takes the end of a proposal.
+    /// Passes a proposal's outcome to the group's leader.
     pub(super) fn proposal_ended(&mut self, done: &Done) {
         let input = Input::Ended(done.token, done.outcome);
         self.leaders.step(&mut self.replication, done.gid, input);
     }
 
-    /// Takes what workers have posted; whether there was anything.
+    /// Passes the workers' results to the leaders; returns whether there were any.
     pub(super) fn take_worked(&mut self) -> bool {
         self.leaders.look_for_stamps(&mut self.replication);
         let posted = self.leaders.worked.take();
@@ -178,7 +179,7 @@ impl NodeCore {
         moved
     }
 
-    /// Takes a part of what a peer says.
+    /// Handles one part of a peer's message.
     pub(super) fn receive(&mut self, received: Received) {
         let Received { from, section, bytes } = received;
         if section == Section::Control {
@@ -226,7 +227,7 @@ impl NodeCore {
             | ToLeader::Undo(group, ..)
             | ToLeader::Forget(group, _) => Some(*group),
             ToLeader::Credit(flow, _) | ToLeader::Cancel(flow) => {
-                // None has what has ended meanwhile.
+                // No group is found if the request has already ended.
                 self.leaders.group_of(Origin { gateway, flow: *flow })
             }
         };

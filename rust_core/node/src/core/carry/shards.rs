@@ -23,7 +23,7 @@ impl NodeCore {
         replication.has_shards().then_some(stamp)
     }
 
-    /// Lets jobs and commits go on that have waited for workers, replicas or time.
+    /// Resumes the jobs and commits that waited for workers, replicas or a deadline.
     pub(in crate::core) fn poll_shard_work(&mut self, now: Nanos) {
         self.spans.poll(&mut self.replication, now);
         let context = gateway::Context { leaders: &self.replication, now };
@@ -81,7 +81,8 @@ impl NodeCore {
         })
     }
 
-    /// Collects the lock waits of all groups that have a leader; the end is in `Effects::rows`.
+    /// Collects the lock waits of all groups that have a leader; the result arrives in
+    /// `Effects::rows`.
     pub fn lock_waits(&mut self, token: u64) {
         let groups = self.replication.led_groups().into_iter();
         let requests = groups.map(|group| (group, Work::Shard(ShardWork::Waits))).collect();
@@ -89,7 +90,7 @@ impl NodeCore {
         self.spans.submit(Owner::Control(token), job, &self.gateway);
     }
 
-    /// Fails a request with `40P01` if it still waits; the end is in `Effects::rows`.
+    /// Fails a request with `40P01` if it still waits; the result arrives in `Effects::rows`.
     pub fn break_deadlock(&mut self, token: u64, group: GroupId, txn: TxnId, request: u64) {
         self.give(token, group, Work::Shard(ShardWork::BreakDeadlock(txn, request)));
     }

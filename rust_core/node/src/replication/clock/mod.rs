@@ -1,24 +1,26 @@
-//! The node's hybrid logical clock over restarts (R17), and beside other nodes.
+//! The node's hybrid logical clock, kept monotonic across restarts and close to its peers' clocks.
 //!
-//! No stamp above `bound` is issued, and `bound` is durable: a `node` slot of the log, a second
-//! ahead, or as far as slow syncs take, extended at half way without waiting. After a restart nothing
-//! of the clock is left but the bound, so the node neither votes nor acknowledges nor reads before
-//! its clock has passed it: until then some stamp of its former life may lie ahead of it.
+//! No timestamp above `bound` is issued. The bound is stored in a `node` slot of the log, one
+//! second ahead (more if syncs are slow), and is extended in the background once half of that is
+//! used. Only the bound survives a restart, so the node does not vote, acknowledge or read until
+//! its clock has passed it.
 //!
-//! No wall clock alone moves anything far. Physical time (`physical`) begins a little before the
-//! bound, at the earliest moment at which the former life can have ended; `peers` says what time a
-//! majority has.
+//! No single wall clock can move the time far. Physical time (`physical`) restarts a little before
+//! the bound, at the earliest moment at which the previous run can have ended. `peers` estimates
+//! the time of a majority.
 //!
-//! - Behind a majority: it goes forward, at once.
-//! - Behind one peer, and behind its own wall clock too: it was down with a majority while that peer
-//!   stayed up. It goes as far as both say, and is silent for as long as a promise lasts.
-//! - Ahead of a majority by more than stamps may be: it *waits*. It is silent as after a restart, with the
-//!   majority's time, until that has passed the last of its stamps.
-//! - A node whose log knows no time begins at its wall clock and stamps nothing before it has heard
-//!   a majority, whose time it takes.
-//! - New nodes that do so at once may take different times, each from a majority of its own. So the
-//!   first time is *unconfirmed* until a majority is seen there, and whoever hears of it goes there.
-//!   No such time is later than what a majority of wall clocks said: a wrong one leads nobody astray.
+//! - A node that is behind a majority steps forward at once.
+//! - A node that is behind both one peer and its own wall clock was down with a majority while that
+//!   peer stayed up. It steps to the earlier of the two, and stays silent for as long as a promise
+//!   lasts.
+//! - A node that is ahead of a majority by more than the maximum offset *waits*: it adopts the
+//!   majority's time and stays silent, as after a restart, until that passes its last timestamp.
+//! - A node without a stored bound starts at its wall clock, and issues no timestamp until it has
+//!   heard a majority and adopted its time.
+//! - New nodes that start together may adopt different times from different majorities. So the
+//!   first time is *unconfirmed* until a majority is seen to have reached it, and any node that
+//!   hears of it steps forward to it. No such time is later than a majority of wall clocks, so one
+//!   wrong wall clock misleads no node.
 
 mod peers;
 mod physical;
@@ -33,24 +35,24 @@ pub use promises::{encode_support, read_support};
 use peers::PeerClocks;
 use physical::{Physical, Slew};
 
-/// How far ahead the bound is logged at least, in milliseconds: twice what is left of it when the
-/// next one is.
+/// The minimum lead of a new bound in milliseconds. It is renewed when half of the lead remains.
 const AHEAD_MS: u64 = 1_000;
-/// What must be left of the bound is so many hundredths of what the log takes to be durable: a bound
-/// may have to wait for the sync before its own.
+/// The lead that must remain at renewal, in percent of the sync latency: a bound may have to wait
+/// for the sync before its own.
 const SYNCS_LEFT_PERCENT: u64 = 250;
-/// Slower syncs than this do not move the bound farther: a restart waits until it is passed.
+/// Slower syncs do not extend the lead further, because a restart must wait for the bound to pass.
 const SYNC_MAX_NS: Nanos = 2_000_000_000;
-/// So far ahead of the majority physical time is slewed back whatever the wall clock says.
+/// Physical time that leads the majority by this much is slewed back, whatever the wall clock
+/// shows.
 const LEAD_MAX_NS: Nanos = 50_000_000;
-/// Between two looks at what the peers have told.
+/// The interval between comparisons with the peers' clocks.
 const JUDGE_EVERY_NS: Nanos = 50_000_000;
-/// A jump forward, or a wait, of less than this is not worth telling.
+/// Smaller steps forward are not reported.
 const TOLD_FROM_NS: Nanos = 1_000_000_000;
 const MS: Nanos = 1_000_000;
 
-/// A durable bound: nothing above it was stamped, and nothing more than `slack_ms` below it was when
-/// it was logged.
+/// A durable upper bound of all issued timestamps, which was `slack_ms` ahead of the clock when it
+/// was logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bound {
     pub at: Timestamp,
@@ -58,31 +60,31 @@ pub struct Bound {
 }
 
 impl Bound {
-    /// What a release wrote that had one slack only.
+    /// The fixed slack of the release that stored none.
     pub const SLACK_MS: u64 = AHEAD_MS;
 }
 
-/// What an operator should know of the clock.
+/// A clock event to report to the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockNews {
-    /// Ahead of a majority: silent for so long.
+    /// The clock is ahead of a majority, so the node pauses.
     Waits {
-        /// Until the majority has come so far.
+        /// The time until the majority catches up.
         wait_ns: Nanos,
     },
-    /// After a start, until the clock has passed what the former life may have stamped; after a step to a survivor's
-    /// time, until what was promised before it has run out.
+    /// The node pauses: after a start, until the clock passes the stored bound; after a step to a
+    /// surviving peer's time, until its earlier promises expire.
     Starts {
-        /// For so long, unless the others are farther.
+        /// The length of the pause, unless the peers' clocks are further ahead.
         wait_ns: Nanos,
     },
-    /// The log knows no time: the clocks of a majority are waited for.
+    /// No bound is stored, so the node waits for the clock reports of a majority.
     Asks,
-    /// It stamps.
+    /// The clock issues timestamps.
     Settled,
-    /// The others were ahead.
+    /// The clock stepped forward to its peers' time.
     Forward {
-        /// By so much.
+        /// The size of the step.
         by_ns: Nanos,
     },
 }
@@ -95,27 +97,27 @@ pub struct Stamps {
     slew: Slew,
     peers: PeerClocks,
     next_judgement: Nanos,
-    /// Whether the log knows no time, and a majority is still to be heard.
+    /// No bound is stored, and no majority has been heard yet.
     is_new: bool,
     /// Whether no majority has been seen yet at the time that this node began with.
     is_unconfirmed: bool,
-    /// Whether it began where a former life had ended, however long ago that was.
+    /// The clock resumed from a stored bound, after a downtime of unknown length.
     was_down: bool,
     /// Durable: no stamp above it is issued.
     bound: Timestamp,
-    /// Logged, durable from that address on.
+    /// The next bound, and the log address at which it becomes durable.
     pending: Option<(Lsn, Timestamp)>,
-    /// What was perhaps stamped and physical time has not passed.
+    /// A timestamp that may have been issued and that physical time has not passed yet.
     former: Option<Timestamp>,
     /// How long the log takes to be durable.
     sync_ns: Nanos,
-    /// Which durations this node was started with.
+    /// This node's configured network profile.
     network: Network,
     news: Vec<ClockNews>,
 }
 
 impl Stamps {
-    /// The clock after a start that found `bound` in the log, in a cluster of so many members.
+    /// Restores the clock from the `bound` in the log, for a cluster of `members` nodes.
     pub fn restore(bound: Option<Bound>, members: usize, clock: &dyn Clock) -> Self {
         let begin = bound.map_or_else(
             || clock.wall_ns(),
@@ -142,8 +144,8 @@ impl Stamps {
         }
     }
 
-    /// Folds physical time in. Returns the bound that should be logged now, if one should;
-    /// `extended` tells where it was put.
+    /// Advances the clock to physical time, and returns a new bound if one is due. The caller logs
+    /// it and calls `extended`.
     pub fn look(&mut self, clock: &dyn Clock, durable: Lsn) -> Option<Bound> {
         if clock.monotonic_ns() >= self.next_judgement {
             self.judge(clock);
@@ -178,27 +180,28 @@ impl Stamps {
         AHEAD_MS.max(2 * left_ms)
     }
 
-    /// Says how long the log takes to be durable.
+    /// Sets the log's sync latency.
     pub fn set_sync(&mut self, sync_ns: Nanos) {
         self.sync_ns = sync_ns;
     }
 
-    /// Says which durations this node was started with, for the others to be told.
+    /// Sets this node's configured network profile, which is reported to peers.
     pub fn set_network(&mut self, network: Network) {
         self.network = network;
     }
 
-    /// The slowest that any member was started with, as far as is known.
+    /// The slowest network profile that any member is known to be configured with.
     pub fn network(&self) -> Network {
         self.peers.network(self.network)
     }
 
-    /// How long the logs of all members that are heard take, and this one's.
+    /// The sync latencies of this node and of all recently heard members.
     pub fn syncs(&self, now: Nanos) -> Vec<Nanos> {
         self.peers.syncs(self.sync_ns, now)
     }
 
-    /// Whether the clock may stamp at all: it has passed whatever was stamped before.
+    /// Whether the clock has a valid time that is past all timestamps that it may have issued
+    /// earlier.
     pub fn is_settled(&self) -> bool {
         self.former.is_none() && !self.is_new
     }
@@ -210,7 +213,8 @@ impl Stamps {
         Some(self.hlc.tick(physical_ms))
     }
 
-    /// The present stamp, without ticking; `None` while it may not be shown.
+    /// The current timestamp, without ticking; `None` unless the clock is settled and below its
+    /// durable bound.
     pub fn present(&mut self, clock: &dyn Clock) -> Option<Timestamp> {
         self.look_if_issuing(clock).map(|_| self.hlc.last())
     }
@@ -228,26 +232,26 @@ impl Stamps {
     pub fn merge(&mut self, stamp: Timestamp, clock: &dyn Clock) -> Result<(), ClockAhead> {
         let mut physical_ms = self.physical_ms(clock);
         if self.is_new {
-            // It may yet be put back, and what is folded into the clock never is.
+            // A new node's physical time may still be set back, but the hybrid clock never can.
             physical_ms = physical_ms.min(stamp.ms());
         }
         self.hlc.merge(stamp, physical_ms)
     }
 
-    /// The clock now, physical time folded in; not for anybody else's eyes.
+    /// The current time for local use; the durable bound may not cover it.
     pub fn now(&mut self, clock: &dyn Clock) -> Timestamp {
         let physical_ms = self.physical_ms(clock);
         self.hlc.look(physical_ms)
     }
 
-    /// How far the clocks of other nodes may be ahead of this one: as was measured, and as far as one
-    /// may step without being refused by the next.
+    /// How far other nodes' clocks may be ahead: the measured lead, plus the largest step that
+    /// peers accept.
     pub fn uncertainty_ms(&self, now: Nanos) -> u64 {
         OFFSET_MAX_MS + self.peers.ahead_at_most(now).div_ceil(MS)
     }
 
-    /// The bound of a life that ends here, with nothing more to be stamped; `None` if it has stamped
-    /// nothing, and the bound that was found holds on.
+    /// The bound to store at a clean shutdown; `None` if the clock is not settled, so the stored
+    /// bound must stay.
     pub fn last_bound(&self) -> Option<Bound> {
         self.is_settled().then(|| Bound { at: self.hlc.last(), slack_ms: 0 })
     }
@@ -257,12 +261,12 @@ impl Stamps {
         self.hlc.last()
     }
 
-    /// What happened since the last time.
+    /// Takes the events since the last call.
     pub fn take_news(&mut self) -> Vec<ClockNews> {
         std::mem::take(&mut self.news)
     }
 
-    /// What a peer is told.
+    /// The clock report for a peer.
     pub fn report(&mut self, to: NodeId, clock: &dyn Clock) -> ClockReport {
         let physical_ns = self.physical.look(clock, self.slew);
         let ahead_ns = self.peers.ahead_of(to, physical_ns, clock.monotonic_ns());
@@ -276,12 +280,12 @@ impl Stamps {
         }
     }
 
-    /// What the peers have told, for whoever keeps the links.
+    /// The peers' clock reports, so that the caller can record link changes.
     pub fn peers(&mut self) -> &mut PeerClocks {
         &mut self.peers
     }
 
-    /// Takes what a peer tells, before anything that comes with it.
+    /// Records a peer's report. Call before handling the rest of its frame.
     pub fn hear(&mut self, peer: NodeId, report: ClockReport, clock: &dyn Clock) {
         self.peers.hear(peer, report, clock.monotonic_ns());
         self.judge(clock);
@@ -315,7 +319,7 @@ impl Stamps {
             self.is_unconfirmed = false;
         }
         self.slew = match self.peers.reached_at_most(own, now) {
-            // Alone, nobody would notice how far a wrong wall clock leads.
+            // Without a majority, nothing limits how far a wrong wall clock could lead.
             None => Slew::Hold,
             Some(reached) if own > reached + OFFSET_MAX_MS * MS => return self.wait(reached),
             Some(reached) if own > reached + LEAD_MAX_NS => Slew::Back,
@@ -323,7 +327,7 @@ impl Stamps {
         };
     }
 
-    /// Goes where a majority is, or where a new node may lead one.
+    /// Steps forward to a majority's time, or to a new node's unconfirmed time.
     fn go_forward(&mut self, clock: &dyn Clock, now: Nanos) {
         let own = self.physical.look(clock, self.slew);
         if let Some(led) = self.peers.unconfirmed(now).filter(|led| *led > own + LEAD_MAX_NS) {
@@ -341,8 +345,9 @@ impl Stamps {
         }
     }
 
-    /// Goes where a peer and the own wall clock both are. Nodes that start together know nothing of how long they were
-    /// down, and as a majority they would keep one that has stayed up waiting for as long again.
+    /// Steps forward to a time that both a peer and the local wall clock have reached. Nodes that
+    /// restart together do not know their downtime, and as a majority they would make a surviving
+    /// node wait as long again.
     fn rejoin_survivor(&mut self, clock: &dyn Clock, now: Nanos) {
         let own = self.physical.look(clock, self.slew);
         let is_far = |time: &Nanos| *time > own + OFFSET_MAX_MS * MS;
@@ -352,7 +357,8 @@ impl Stamps {
         };
         mark!("rejoins_a_survivor");
         self.put_forward(own, to);
-        // The step passes all its promises at once, and a leader that does not hear of it still reads by them.
+        // The step expires all promises at once, while a leader that is unaware of it may still
+        // read under them.
         let wait_ns = self.network().support_ns() + OFFSET_MAX_MS * MS;
         self.former = self.former.max(Some(Timestamp::from_ms((to + wait_ns) / MS)));
         self.slew = Slew::Hold;

@@ -1,12 +1,13 @@
-//! What other nodes tell of their physical times, and which time a majority has.
+//! Estimates of the peers' physical times, and of the time that a majority has reached.
 //!
-//! Each node tells each other its physical time, every heartbeat, on an otherwise empty frame if need
-//! be. A message takes time, so what it says is a *lower bound*: by now the sender's clock is at least
-//! that far. The sender also tells how far it knows the receiver's clock to be ahead of its own, the
-//! same bound seen from the other end. So neither round trips nor wall clocks are needed, and a
-//! message that was late says less and never something wrong.
+//! Every node reports its physical time to each peer once per heartbeat, in an otherwise empty
+//! frame if necessary. Messages take time, so a report is a *lower bound* of the sender's clock.
+//! The sender also reports its lower bound of the receiver's lead, which gives the receiver an
+//! upper bound. So neither round trips nor wall clocks are needed, and a delayed report is less
+//! precise but never wrong.
 //!
-//! A bound gets looser with age, for clocks are slewed; one of `SAMPLE_NS` is given up for a newer one.
+//! Bounds loosen with age because clocks are slewed. One older than `SAMPLE_NS` is replaced by a
+//! newer one.
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Map, Nanos, NodeId};
@@ -18,25 +19,29 @@ use crate::frame::BadFrame;
 /// How long the best bound is preferred to the newest one.
 const SAMPLE_NS: Nanos = 2_000_000_000;
 
-/// What is told of a clock, and of the disk beside it. 25 bytes: physical u64, ahead i64, sync u64,
-/// flags u8 (1: settled, then two bits of the network: 0 lan, 1 shared, 2 wan, then 8: unconfirmed).
+/// A node's report of its clock and its sync latency.
+///
+/// 25 bytes: physical u64, ahead i64, sync u64, flags u8 (1: settled, then two bits of the network:
+/// 0 lan, 1 shared, 2 wan, then 8: unconfirmed).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReport {
     /// The sender's physical time.
     pub physical_ns: Nanos,
-    /// At least so far is the receiver's ahead of it; `i64::MIN` while the sender has not heard it.
+    /// A lower bound of the receiver's lead over the sender; `i64::MIN` until the sender has heard
+    /// it.
     pub ahead_ns: i64,
     /// How long the sender's log takes to be durable.
     pub sync_ns: Nanos,
-    /// Whether the sender stamps with it: then it is never put back.
+    /// Whether the sender issues timestamps, so that its time is not set back.
     pub is_settled: bool,
-    /// Whether it began with that time and no majority has been seen there: who hears it, goes there.
+    /// Whether this is a new node's first time, which no majority is known to have reached.
+    /// Receivers step forward to it.
     pub is_unconfirmed: bool,
-    /// Which durations the sender was started with.
+    /// The sender's configured network profile.
     pub network: Network,
 }
 
-/// What it takes to read flags: where the network stands, and its bits.
+/// The position and mask of the network profile in the flags.
 const NETWORK_AT: u8 = 1;
 const NETWORK_BITS: u8 = 0b11;
 const SETTLED: u8 = 1;
@@ -62,7 +67,7 @@ impl ClockReport {
         bytes
     }
 
-    /// Reads one; a time that takes 64 bits is nobody's.
+    /// Decodes a report, refusing a time that does not fit an `i64`.
     pub fn decode(bytes: &[u8]) -> Result<Self, BadFrame> {
         let mut r = Reader::new(bytes);
         let physical_ns = r.u64()?;
@@ -102,15 +107,15 @@ impl Told {
     }
 }
 
-/// What the connected peers of a node have told; `now` is monotonic here.
+/// The peers' latest clock reports. Every `now` here is monotonic time.
 #[derive(Debug)]
 pub struct PeerClocks {
-    /// All of the cluster, this node among them.
+    /// The number of members, including this node.
     members: usize,
     told: Map<NodeId, Told>,
-    /// Which life of each peer was linked last.
+    /// The last connected incarnation of each peer.
     lives: Map<NodeId, u32>,
-    /// Which network each was started with, as it told last, in whatever life.
+    /// The network profile that each peer last reported, in any incarnation.
     networks: Map<NodeId, Network>,
 }
 
@@ -119,7 +124,7 @@ impl PeerClocks {
         Self { members, told: Map::new(), lives: Map::new(), networks: Map::new() }
     }
 
-    /// A link has come; another life of the peer may have another clock.
+    /// Records a new link. A new incarnation may have another clock, so its old report is dropped.
     pub fn connected(&mut self, peer: NodeId, incarnation: u32) {
         if self.lives.insert(peer, incarnation) != Some(incarnation) {
             self.told.remove(&peer);
@@ -127,21 +132,22 @@ impl PeerClocks {
         self.disconnected(peer);
     }
 
-    /// A link has gone. What was told holds for a while: a clock that is refused is heard of over
-    /// links that last for a moment.
+    /// Records a closed link. Its report stays valid for a while, because a peer whose clock is
+    /// refused only ever has short-lived links.
     pub fn disconnected(&mut self, peer: NodeId) {
         if let Some(told) = self.told.get_mut(&peer) {
             told.is_of_link = false;
         }
     }
 
-    /// Whether a peer knows by this link how our clocks differ, and takes what is sent to it.
+    /// Whether the peer has reported on this link that it knows the clock offset and is settled, so
+    /// that it accepts messages.
     pub fn is_acquainted(&self, peer: NodeId) -> bool {
         let told = self.told.get(&peer).filter(|told| told.is_of_link);
         told.is_some_and(|told| told.knows_us() && told.newest.is_settled)
     }
 
-    /// Whether a peer has spoken over this link and not heard anything yet.
+    /// Whether the peer has reported on this link but has no report from this node yet.
     pub fn is_asking(&self, peer: NodeId) -> bool {
         self.told.get(&peer).is_some_and(|told| told.is_of_link && !told.knows_us())
     }
@@ -176,20 +182,20 @@ impl PeerClocks {
         self.told.values().filter(counts).map(ahead).max().unwrap_or_default()
     }
 
-    /// The time that a majority has reached, at least, as far as settled peers tell.
+    /// A lower bound of the time that a majority has reached, from settled peers.
     pub fn reached(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
         let fresh = self.told.values().filter(|told| told.is_fresh(now));
         let settled = fresh.filter(|told| told.newest.is_settled);
         agreed(settled.map(|told| told.at_least(now)).chain([own]).collect(), self.members)
     }
 
-    /// The latest time that a peer stamps with, at least.
+    /// A lower bound of the latest time of any settled peer.
     pub fn furthest(&self, now: Nanos) -> Option<Nanos> {
         let counts = |told: &&Told| told.is_fresh(now) && told.newest.is_settled;
         self.told.values().filter(counts).map(|told| told.at_least(now)).max()
     }
 
-    /// The latest time that a peer has begun with and no majority is known to have.
+    /// The latest unconfirmed time of any peer.
     pub fn unconfirmed(&self, now: Nanos) -> Option<Nanos> {
         let counts = |told: &&Told| {
             told.is_fresh(now) && told.newest.is_settled && told.newest.is_unconfirmed
@@ -197,49 +203,50 @@ impl PeerClocks {
         self.told.values().filter(counts).map(|told| told.at_least(now)).max()
     }
 
-    /// The same, at most: what the peers know of `own` is ahead of them.
+    /// An upper bound of the time that a majority has reached, from the peers' reports of this
+    /// node's lead.
     pub fn reached_at_most(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
         agreed(self.at_most(own, now), self.members)
     }
 
-    /// The latest time that a majority has, at most, whoever is silent.
+    /// Like `reached_at_most`, but silent members do not count as ahead.
     pub fn heard_at_most(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
         of_majority(self.at_most(own, now), self.members)
     }
 
-    /// How far each is that is heard and hears us, at most, and `own`.
+    /// Upper bounds of the times of peers that exchange reports with this node, and `own`.
     fn at_most(&self, own: Nanos, now: Nanos) -> Vec<Nanos> {
         let at_most = |told: &Told| {
             let counts = told.is_fresh(now) && told.newest.is_settled && told.knows_us();
             let closer = closer_after(now.saturating_sub(told.newest_at)).cast_signed();
             let ahead = told.newest.ahead_ns.saturating_sub(closer);
             let at_most = own.saturating_add_signed(ahead.saturating_neg());
-            // What is less than the peer's own word was said of a time that has been put elsewhere.
+            // An upper bound below the peer's own report predates a clock step.
             (counts && at_most >= told.at_least(now)).then_some(at_most)
         };
         self.told.values().filter_map(at_most).chain([own]).collect()
     }
 
-    /// Where a node begins whose log knows no time: where a majority is or comes after.
+    /// The first time of a node without a stored bound: the latest that a majority has reached.
     pub fn first(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
         let times = self.told.values().map(|told| told.at_least(now)).chain([own]).collect();
         of_majority(times, self.members)
     }
 
-    /// The slowest network that a member was started with, as far as is known; `own` is this one's.
+    /// The slowest known network profile of any member; `own` is this node's.
     pub fn network(&self, own: Network) -> Network {
         self.networks.values().copied().fold(own, Network::max)
     }
 
-    /// How long logs take to be durable, by the members that are heard and by `own`.
+    /// The sync latencies of recently heard members, and `own`.
     pub fn syncs(&self, own: Nanos, now: Nanos) -> Vec<Nanos> {
         let fresh = self.told.values().filter(|told| told.is_fresh(now));
         fresh.map(|told| told.newest.sync_ns).chain([own]).collect()
     }
 }
 
-/// The greatest time that a majority of members has. Who is silent counts as ahead, for nobody can
-/// take its stamps back: then those that are heard must follow the fastest of them.
+/// The latest time that a majority has reached. Silent members count as ahead, because their
+/// timestamps cannot be taken back, so the others must follow the fastest among them.
 fn agreed(mut times: Vec<Nanos>, members: usize) -> Option<Nanos> {
     let silent = members.checked_sub(times.len()).expect("only members are heard");
     let place = (members / 2).checked_sub(silent)?;

@@ -1,13 +1,13 @@
-//! Physical time: what the hybrid clock takes for the time of day.
+//! Physical time: the time of day that feeds the hybrid clock.
 //!
-//! It runs with the monotonic clock and is slewed, by a twentieth at most, towards the wall clock. A
-//! wall clock that is set wrong for two seconds moves it by a tenth of one. It is put elsewhere in
-//! two cases only: forward, to the time that a majority has reached, which is always safe, since
-//! stamps only grow; and back while nothing has been stamped with it.
+//! It advances with the monotonic clock and is slewed towards the wall clock by at most 5%, so a
+//! wall clock that is wrong for two seconds moves it by 0.1 s. It steps in two cases only: forward
+//! to the peers' time, which is safe because timestamps only grow, and backward while the clock
+//! issues no timestamps.
 
 use phantom_base::{Clock, Nanos};
 
-/// Of the time that passes, this part at most is added or left out.
+/// Slewing changes the rate by at most one part in this many.
 const SLEW_PART: u64 = 20;
 
 /// Where physical time is slewed to.
@@ -25,7 +25,7 @@ pub enum Slew {
 #[derive(Debug)]
 pub struct Physical {
     now_ns: Nanos,
-    /// When it was so, by the monotonic clock.
+    /// The monotonic time of the last update.
     looked_at: Nanos,
 }
 
@@ -50,18 +50,18 @@ impl Physical {
         self.now_ns
     }
 
-    /// Puts it where it has to be.
+    /// Steps the time to `now_ns`.
     pub fn put(&mut self, now_ns: Nanos) {
         self.now_ns = now_ns;
     }
 }
 
-/// What a physical time is at least, so much of the monotonic clock later.
+/// A lower bound of a physical time after `passed` of monotonic time.
 pub fn at_least_after(time_ns: Nanos, passed: Nanos) -> Nanos {
     time_ns.saturating_add(passed - passed / SLEW_PART)
 }
 
-/// By how much two physical times may have come closer meanwhile.
+/// The most that the offset between two physical times can change in `passed`.
 pub fn closer_after(passed: Nanos) -> Nanos {
     passed / SLEW_PART * 2
 }

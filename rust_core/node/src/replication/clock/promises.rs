@@ -1,4 +1,4 @@
-//! What lies between the machine's promises and this node: its clock, its log and its disk.
+//! Connects the Raft machine's support promises and leases to this node's clock, log and disk.
 //!
 //! ```text
 //! promises   bound u64 | count u32 of (peer u32 | withdrawn epoch u64)      a slot of the node
@@ -13,7 +13,7 @@ use super::super::Replication;
 use super::super::error::{Error, Refused, Result};
 use super::super::formation::{encode_bound, node_slot};
 
-/// A disk on which a sync has not ended for so long asks nobody to count on its node.
+/// A node whose sync has been pending for this long stops requesting support.
 const SILENT_FROM_NS: Nanos = 1_000_000_000;
 
 pub fn encode_support(state: &SupportState) -> Vec<u8> {
@@ -35,7 +35,7 @@ fn decode_support(bytes: &[u8]) -> std::result::Result<SupportState, Truncated> 
     Ok(SupportState { bound, withdrawn })
 }
 
-/// What was promised in former lives; a log of a release without promises has none.
+/// Reads the stored support state; the default for a log of a release without promises.
 pub fn read_support(log: &Log) -> Result<SupportState> {
     let Some(bytes) = log.node_state(node_slot::SUPPORT) else {
         return Ok(SupportState::default());
@@ -44,7 +44,7 @@ pub fn read_support(log: &Log) -> Result<SupportState> {
 }
 
 impl Replication {
-    /// Tells the machine the time, as far as this node may act on it.
+    /// Passes the time to the Raft machine, once the clock is settled.
     pub(in crate::replication) fn tell_time(&mut self) {
         if self.stamps.is_settled() {
             let uncertainty_ms = self.stamps.uncertainty_ms(self.clock.monotonic_ns());
@@ -52,17 +52,16 @@ impl Replication {
         }
     }
 
-    /// Says whether others may be asked to count on this node, `pending` being how long the log's
-    /// oldest sync has taken.
+    /// Stops or resumes support requests, given the age of the log's oldest `pending` sync.
     pub(in crate::replication) fn mind_silence(&mut self, pending: Nanos) {
         self.machine.set_silent(pending >= SILENT_FROM_NS);
     }
 
-    /// Asks for a read barrier in a group of this node, whoever leads it. A leader with a lease
-    /// answers at once; else the answer comes with `token` out of `Effects::barriers`.
+    /// Requests a read barrier in a group, on its leader or a follower. A leader with a lease
+    /// answers at once; otherwise the answer arrives with `token` in `Effects::barriers`.
     ///
     /// # Errors
-    /// Nothing was asked: nobody is known to lead, or too much waits.
+    /// The node is starting, no leader is known, or too many barriers are pending.
     pub fn barrier(
         &mut self,
         gid: GroupId,
@@ -83,8 +82,8 @@ impl Replication {
         Ok(None)
     }
 
-    /// The last words of this life: nothing is stamped or promised after them, so the next need not
-    /// wait for what was only kept in reserve.
+    /// Logs exact clock and support bounds at shutdown, so that the next start need not wait out
+    /// their unused lead. No timestamp or promise may be issued afterwards.
     pub(in crate::replication) fn log_last_words(&mut self) -> Result<()> {
         let promises = encode_support(&self.machine.last_support());
         let support = Record::Node { slot: node_slot::SUPPORT, bytes: &promises };

@@ -1,4 +1,4 @@
-//! What the clock does, at the moments that matter.
+//! Tests of the clock at restarts, steps and cluster formation.
 
 use phantom_base::sync::{AtomicU64, Ordering};
 use phantom_base::{Random, SeededRandom};

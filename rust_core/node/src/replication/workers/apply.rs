@@ -1,14 +1,13 @@
-//! Apply: committed entries into the engine, in order, and nothing evaluated.
+//! Applies committed entries to the engine, in order and without evaluating anything.
 //!
-//! What is small and in memory is applied at once by the node itself: a worker would have to be woken,
-//! and the node by it. All else is the apply worker's. Of a group's entries only one of the two
-//! has any at a time.
+//! The node's own thread applies small ranges that are in memory, which saves two thread wakeups.
+//! The apply worker does the rest. Only one of the two holds entries of a given group at a time.
 //!
-//! Entries of a range are applied together up to a bound, in one engine batch with the group's
-//! position and its *running hash*: each entry's bytes hashed with the hash before as the seed.
-//! Replicas that applied the same entries have the same hash, so a divergence is seen at once. It
-//! lies under the group's number in the keyspace of what a group knows of itself, and so is flushed
-//! with the position that it belongs to.
+//! A range is applied in chunks. Each chunk is one engine batch that includes the group's position
+//! and its *running hash*: each entry's bytes hashed with the previous hash as the seed. Replicas
+//! that applied the same entries have the same hash, so divergence shows at once. The hash is
+//! stored under the group's id in `Keyspace::APPLIED`, and so is flushed together with its
+//! position.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -33,8 +32,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// How much the node applies itself in one go, in bytes of entries: a tenth of a millisecond of work.
 const AT_ONCE_BYTES: usize = 32 << 10;
 
-/// Is told of every applied batch, in the order of apply, by whoever applies it, before any
-/// proposal is answered. After a restart it is told again of what tables do not hold.
+/// Receives every applied batch in order, on the applying thread, before its proposal is answered.
+/// After a restart it receives the unflushed batches again.
 pub trait Observer: Send {
     /// A batch is in the engine.
     fn applied(&mut self, batch: &Applied<'_>);
@@ -49,9 +48,9 @@ pub struct Applied<'a> {
     pub index: LogIndex,
     /// Its term.
     pub term: Term,
-    /// What it wrote.
+    /// The batch's writes.
     pub batch: BatchBody<'a>,
-    /// From when on reads see that, if they do.
+    /// The timestamp from which reads see the writes; `None` if the batch makes none visible.
     pub seen_from: Option<Timestamp>,
 }
 
@@ -65,14 +64,14 @@ impl Observer for Both {
     }
 }
 
-/// An observer that looks away.
+/// An observer that does nothing.
 pub struct NoObserver;
 
 impl Observer for NoObserver {
     fn applied(&mut self, _: &Applied<'_>) {}
 }
 
-/// What the apply worker says.
+/// A report from the apply worker.
 #[derive(Debug)]
 pub enum Report {
     /// A group is applied up to here.
@@ -81,16 +80,16 @@ pub enum Report {
     Failed(Error),
 }
 
-/// Where a group stands.
+/// A group's applied position and running hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mark {
     /// Applied up to here.
     pub index: LogIndex,
     /// The running hash over entries 1 to `index`.
     pub hash: u64,
-    /// From when on reads see the last of what these entries wrote; 0 if that is not known.
+    /// The newest timestamp at which writes of these entries became visible; 0 if unknown.
     pub newest: Timestamp,
-    /// Bytes of these entries; of a directory of the first release, of those that it has not applied.
+    /// The total bytes of these entries, not counting those that the first release applied.
     pub bytes: u64,
 }
 
@@ -99,7 +98,7 @@ fn mark_key(gid: GroupId) -> [u8; 8] {
     gid.0.to_be_bytes()
 }
 
-/// The mark that tables hold of a group.
+/// Reads a group's mark from the engine.
 pub fn read_mark(engine: &Engine, gid: GroupId) -> Result<Mark> {
     let index = LogIndex(engine.position(gid.0));
     let value = engine.get(None, Keyspace::APPLIED, &mark_key(gid))?;
@@ -129,7 +128,7 @@ struct Queue {
     ranges: VecDeque<Committed>,
 }
 
-/// What is said to whoever applies.
+/// A command to the applier.
 enum Word {
     Apply(Committed),
     Add(GroupId, Mark),
@@ -138,7 +137,7 @@ enum Word {
 
 struct State {
     queues: Map<GroupId, Queue>,
-    /// Groups with something to apply, the next one first: none waits for all of another.
+    /// Groups with pending ranges, served round-robin so that none starves.
     turns: VecDeque<GroupId>,
     observer: Box<dyn Observer>,
     failed: bool,
@@ -167,7 +166,7 @@ impl State {
         }
     }
 
-    /// Where a group stands, whose next entry is `first`.
+    /// The mark of a group whose next entry must be `first`.
     fn mark(&self, gid: GroupId, first: LogIndex) -> Mark {
         let mark = self.queues.get(&gid).expect("every group has a mark").mark;
         assert_eq!(mark.index.next(), first, "{gid}: applied in order, once");
@@ -202,7 +201,7 @@ impl State {
 /// Entries that are applied together.
 struct Chunk<'a> {
     gid: GroupId,
-    /// Where the group stands then.
+    /// The group's mark after these entries.
     mark: Mark,
     /// The group's mark, as an operation.
     own: Batch,
@@ -233,20 +232,20 @@ impl<'a> Chunk<'a> {
         Ok(Self { gid, mark, own, batches })
     }
 
-    /// What they write, where it stands in the entries, and the mark.
+    /// The entries' packed operations, followed by the write of the mark.
     fn ops(&self) -> Vec<&[u8]> {
         self.batches.iter().map(|it| it.batch.ops).chain([self.own.bytes()]).collect()
     }
 }
 
-/// The worker's half that the node keeps too.
+/// The apply state, shared between the worker and the node's thread.
 pub struct Applier {
     engine: Arc<Engine>,
     mailbox: Mailbox<Report>,
     doorbell: Doorbell,
     /// Held while a chunk is applied: one apply worker a node.
     state: Mutex<State>,
-    /// What was said while a chunk was applied.
+    /// Pending commands, kept apart from `state` so that senders never wait for a chunk.
     words: Mutex<VecDeque<Word>>,
 }
 
@@ -271,19 +270,20 @@ impl Applier {
         self.doorbell.ring();
     }
 
-    /// There is a new group, which stands at `mark`.
+    /// Registers a new group that is applied up to `mark`.
     pub fn add(&self, gid: GroupId, mark: Mark) {
         self.words.lock().push_back(Word::Add(gid, mark));
     }
 
-    /// A group has gone; nothing of it is begun any more.
+    /// Removes a group; no further chunk of it is started.
     pub fn remove(&self, gid: GroupId) {
         self.words.lock().push_back(Word::Remove(gid));
     }
 
-    /// Applies a range here and now, without waiting for anybody: where the group stands then, or
-    /// `None` if it is large, in no memory, or the worker is busy or behind. The worker must have
-    /// reported all that was handed to it of the group.
+    /// Applies a range on the calling thread without blocking, and returns the new mark.
+    ///
+    /// Returns `None` if the range is large or not in memory, or if the worker or the engine is
+    /// busy. The worker must already have reported all of the group's submitted ranges.
     pub fn try_apply(&self, range: Committed) -> Result<Option<Mark>> {
         let Some(mut state) = self.state.try_lock() else { return Ok(None) };
         state.hear(&self.words);

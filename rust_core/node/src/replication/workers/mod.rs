@@ -1,5 +1,4 @@
-//! The workers of a node's storage, as services of the runtime: the log's, those that flush and compact,
-//! and `apply`, which puts committed entries into the engine.
+//! The storage workers, as services of the runtime: log writing, flush and compaction, and `apply`.
 
 pub mod apply;
 
@@ -18,7 +17,7 @@ const IDLE_AFTER: Duration = Duration::from_millis(100);
 /// Writes and syncs what is queued.
 pub struct LogWorker {
     log: Arc<Log>,
-    /// Rung when more is durable, or the log has failed; the node looks for itself.
+    /// Signalled after a sync or a log failure; the node then reads the log's state itself.
     mailbox: Mailbox<()>,
 }
 
@@ -50,7 +49,7 @@ impl Service for LogWorker {
         let before = self.log.end();
         let more = self.log.wait_for_work(timeout);
         if more && timeout >= IDLE_AFTER && self.log.end() == before {
-            // A failure here is the log's own and is found by whoever pushes next.
+            // The log remembers a failure, and the next push reports it.
             let _ = self.log.push_idle();
         }
         more
@@ -69,7 +68,7 @@ impl EngineWorker {
         Self { engine, doorbell: Doorbell::default() }
     }
 
-    /// There may be work: something was applied.
+    /// Wakes a worker, since applied entries may have made a flush due.
     pub fn ring(&self) {
         self.doorbell.ring();
     }

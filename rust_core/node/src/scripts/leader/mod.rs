@@ -1,4 +1,5 @@
-//! The leader of group 2 on node 1, over an engine in memory. Flows are of node 1 unless a peer is named.
+//! Script commands for the leader of group 2 on node 1, over an in-memory engine. Flows belong to
+//! node 1 unless a peer is named.
 //!
 //! ```text
 //! led TERM  lost                          leadership
@@ -115,7 +116,7 @@ pub struct LeaderScene {
     index: u64,
     term: u64,
     catalog_version: u64,
-    /// What gateways have of their transactions.
+    /// The gateways' state of their transactions.
     transactions: Map<u64, Open>,
 }
 
@@ -370,7 +371,7 @@ fn batch_of(entry: &NewEntry) -> BatchBody<'_> {
     }
 }
 
-/// What a worker comes home with, and after how many turns.
+/// Runs a task to its end; returns its result and its number of turns.
 fn ended(mut task: Task) -> (Worked, usize) {
     for turns in 1.. {
         match task.turn() {

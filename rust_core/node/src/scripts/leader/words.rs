@@ -1,4 +1,4 @@
-//! What words of a script stand for, and replies in words.
+//! Parses the words of leader scripts, and formats replies as text.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Term, Timestamp};
@@ -17,7 +17,7 @@ use crate::leader::{NoRoom, Refusal};
 use crate::replication::entry::BoundTable;
 use crate::scripts::{bound, eval, named, table};
 
-/// What may stand before the text of work.
+/// The options that may precede a request's text.
 const OPTIONS: [&str; 11] = [
     "peer=",
     "catalog=",
@@ -32,7 +32,7 @@ const OPTIONS: [&str; 11] = [
     "only=",
 ];
 
-/// Work that a gateway gives: by value here, in bytes from a peer.
+/// Builds a gateway's request: by value for this node, encoded and decoded for a peer.
 pub fn fragment(
     origin: Origin,
     words: &[&str],

@@ -1,5 +1,5 @@
-//! A wrong wall clock costs nothing; one machine's time that has run ahead costs that one as long as
-//! it is ahead.
+//! Tests that a wrong wall clock costs nothing, and that a node whose time runs ahead is
+//! unavailable only for as long as its lead.
 
 use std::sync::atomic::Ordering;
 
@@ -86,8 +86,8 @@ fn a_cluster_of_one_goes_on_whatever_its_wall_clock_says() {
     }
 }
 
-/// A day without the others, and its monotonic clock was a little fast: it may have stamped what lies
-/// in their future.
+/// After a day of isolation with a slightly fast monotonic clock, a node may have issued timestamps
+/// in its peers' future.
 #[test]
 fn a_node_whose_time_has_run_ahead_is_out_as_long_as_it_was_ahead() {
     let mut world = started(3);

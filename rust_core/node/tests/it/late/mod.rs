@@ -1,4 +1,4 @@
-//! Clocks that are wrong and disks that are slow: what each may cost, in simulated time.
+//! Tests of the cost of wrong clocks and slow disks, in simulated time.
 //!
 //! ```text
 //! clocks   wall clocks that jump, and a machine whose time has run ahead
@@ -44,7 +44,7 @@ fn write_for(world: &mut World, gid: GroupId, time: Nanos) -> u64 {
     kept(world) - first
 }
 
-/// The least so many seconds of writes may come to where nothing holds them up.
+/// Whether a second of writes reaches the minimum expected of a healthy group.
 fn is_served(world: &mut World, gid: GroupId) -> bool {
     write_for(world, gid, 1_000 * MS) >= 5
 }

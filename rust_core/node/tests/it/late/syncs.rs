@@ -1,4 +1,5 @@
-//! Where all disks are slow, all is slow and nobody is dead; where one is, another leads.
+//! Tests that uniformly slow disks cause no failover, and that a leader with the only
+//! slow disk is replaced.
 
 use super::{is_served, leadership, write_for};
 use crate::machines::MS;

@@ -1,14 +1,14 @@
-//! Nodes in one process, with a simulated disk and a clock each. Time passes only when the test says
-//! so, and a seed draws the order of everything.
+//! Simulated machines in one process, each with its own disk and clock. Time passes only when the
+//! test advances it, and a seed determines the order of all events.
 //!
-//! What runs on a machine from its start to its end is a `Life`: the replication of a node (`world`)
-//! or a whole node (`statements`). What Python does for either in production (dialling, campaigning,
-//! carrying bytes) is done here.
+//! A `Life` is the software that runs on a machine from start to stop: replication alone (`world`)
+//! or a whole node (`statements`). This module does Python's production work for it: dialling,
+//! campaigning and moving bytes.
 //!
-//! - A node may end by itself only for an error of its disk that the test made.
-//! - After each `poll` the Raft machines are asked whether they are sound.
-//! - A node that wants to sleep is at rest: a second `poll` at once finds nothing to do.
-//! - Nothing here knows what is written or read.
+//! - A node may fail only because of a disk error that the test injected.
+//! - The Raft invariants are checked after each `poll`.
+//! - A node that asks to sleep must be idle: an immediate second `poll` finds no work.
+//! - This module knows nothing of the workload.
 
 mod troubles;
 
@@ -36,13 +36,13 @@ pub const DIR: &str = "data";
 const CLUSTER: u64 = 0x0057_A7E0;
 /// Between an election that is due and the campaign, at most.
 const BACK_OFF_MAX: Nanos = 300 * MS;
-/// How much longer a node without room on its disk lets the others try.
+/// The extra election delay of a node without free space, so that others win first.
 const PATIENCE_WHEN_FULL: Nanos = 3_000 * MS;
 
 /// With less than this on its disk a write of a node may fail.
 const FULL: u64 = 1 << 20;
 
-/// What a life is begun with.
+/// The resources with which a `Life` starts.
 pub struct Place {
     pub fs: Arc<dyn Vfs>,
     pub cluster: u64,
@@ -51,23 +51,23 @@ pub struct Place {
     pub random: Box<dyn Random>,
 }
 
-/// What one `poll` of a node has for the outside.
+/// The output of one `poll`.
 pub struct Polled {
     /// Peers and streams with bytes to send.
     pub out: Vec<(NodeId, u8)>,
     /// Groups for which an election is due.
     pub elections: Vec<GroupId>,
-    /// What happened, for the trace.
+    /// Events, for the trace.
     pub told: Vec<u8>,
     /// Whether anything was done.
     pub moved: bool,
-    /// How long nothing will be; 0 while there is more.
+    /// How long the node may sleep; 0 while work remains.
     pub sleep_ns: Nanos,
 }
 
-/// What runs on a machine from its start to its end.
+/// The software that runs on a machine from start to stop.
 pub trait Life: Sized {
-    /// What all lives of a simulation share.
+    /// The state that all nodes of a simulation share.
     type Common: Default;
 
     fn open(place: Place, common: &mut Self::Common) -> Result<Self, Error>;
@@ -77,7 +77,7 @@ pub trait Life: Sized {
     fn feed(&mut self, peer: NodeId, stream: u8, bytes: &[u8]) -> Result<usize, BadFrame>;
     fn poll(&mut self, id: NodeId, common: &mut Self::Common) -> Result<Polled, Error>;
 
-    /// The power has gone.
+    /// Called when the machine loses power.
     fn ended(self, _common: &mut Self::Common) {}
 }
 
@@ -89,7 +89,7 @@ pub struct Node<L> {
     pub paused_until: Nanos,
     /// How long its log takes to be durable.
     pub sync_ns: Nanos,
-    /// Nothing becomes durable before.
+    /// No sync completes before this time.
     pub hangs_until: Nanos,
     /// How often it was started.
     pub lives: u64,
@@ -205,7 +205,7 @@ impl<L: Life> Machines<L> {
         }
     }
 
-    /// A node ended by an error, as only its disk may make it.
+    /// Handles a node's fatal error, which only its disk may have caused.
     fn fell(&mut self, n: usize, error: &Error) {
         let fs = &self.nodes[n].fs;
         let has_failed = fs.faults_fired().iter().any(|fired| *fired > 0);
@@ -291,7 +291,7 @@ impl<L: Life> Machines<L> {
                     return false;
                 }
                 Ok(taken) => rest = &rest[taken..],
-                // Not trouble of the network's making: a replica has broken a rule.
+                // The network cannot cause these: a replica has broken the protocol.
                 Err(lie @ (BadFrame::Contradiction(_) | BadFrame::Entry(_))) => {
                     panic!("{peer} to node {to}: {lie}")
                 }

@@ -1,4 +1,4 @@
-//! What a seed may do to machines.
+//! Fault injection for simulated machines.
 
 use phantom_base::sync::Ordering;
 use phantom_base::{Nanos, SeededRandom};
