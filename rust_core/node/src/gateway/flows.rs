@@ -1,4 +1,4 @@
-//! Flows on their way to leaders, and what leaders say of them.
+//! Sending flows to leaders, and handling their replies.
 
 use phantom_base::{Error, Nanos, NodeId, Result, Set, Term, Timestamp, sqlstate};
 use phantom_types::{Batch, Share, TypeId};
@@ -15,56 +15,58 @@ use crate::leader::work::{
     ANY_TERM, Call, Finish, FlowId, Fragment, Reply, Rows, ShardWork, ToLeader, Work,
 };
 
-/// Portal, session and flow have a copy each of a statement's values.
+/// Copies of a statement's parameters: one each in the portal, the session and the flow.
 pub const COPIES: usize = 3;
-/// How often a statement follows a hint to another leader.
+/// The limit on redirects to another leader for one statement.
 const NOT_LEADER_MAX: u32 = 8;
-/// Plans of which it is known that a peer has them.
+/// The limit on plans remembered as sent, for each peer.
 const SENT_PLANS_MAX: usize = 4_096;
 
-/// Rows for a client that may take its time.
+/// Result rows, buffered until the client consumes them.
 #[derive(Debug)]
 pub struct Delivery {
     /// The rows.
     pub batch: Batch,
-    /// The credit that they were sent on, in bytes.
+    /// The flow control credit to return once the rows are consumed, in bytes.
     pub credit: usize,
-    /// Their part of the node's memory.
+    /// The memory reserved for the rows.
     pub memory: Share,
 }
 
-/// Work that an owner has given out.
+/// A request in progress, with its retry state.
 pub struct Flow {
     pub owner: Owner,
-    /// Named whenever it is sent.
+    /// The request. Its flow id is filled in each time it is sent.
     pub fragment: Fragment,
-    /// Whether it commits something, if it ends well.
+    /// Whether the request commits writes if it succeeds.
     pub is_write: bool,
     /// `None` while it waits for a leader.
     pub sent: Option<Sent>,
-    /// The term of a leader that was lost and may have committed it: the next one is asked first.
+    /// The term of a lost leader that may have committed the request. The next leader is asked before
+    /// any retry.
     pub doubt: Option<Term>,
-    /// The types of its rows; looked up when the first come from a peer.
+    /// The column types of the result, looked up when the first rows arrive from a peer.
     types: Option<Vec<TypeId>>,
     refusals: u32,
     /// How often its leader was lost.
     pub losses: u32,
-    /// Those losses that were broken links.
+    /// How many of those losses were broken links.
     pub breaks: u32,
-    /// When it ends for want of a leader, while it waits for one.
+    /// The deadline for finding a leader.
     pub give_up: Nanos,
     pub has_rows: bool,
-    /// For its plan and values.
+    /// Memory for the plan and parameters.
     _memory: Share,
 }
 
-/// A flow at a leader.
+/// The destination of a flow that was sent.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
     pub to: NodeId,
-    /// When the leader is given up, while nobody is known to lead.
+    /// The deadline for a reply, set while the group has no known leader.
     pub doubt_ends: Option<Nanos>,
-    /// The only term in which the leader carries it out; of writes, where all members know what that is.
+    /// The only term in which the leader may run the flow. Set for writes, if all members support the
+    /// feature.
     pub term: Option<Term>,
 }
 
@@ -96,28 +98,28 @@ impl Flow {
         }
     }
 
-    /// Whether a node has it.
+    /// Whether the flow was sent to `node`.
     pub fn is_at(&self, node: NodeId) -> bool {
         self.sent.is_some_and(|sent| sent.to == node)
     }
 
-    /// Whether the next leader can tell whether it has committed.
+    /// Whether the next leader can determine if the flow has committed.
     pub fn can_be_asked_for(&self) -> bool {
         let is_bound = self.sent.is_some_and(|sent| sent.term.is_some()) || self.doubt.is_some();
         self.is_write && is_bound && !self.has_rows
     }
 
-    /// Its leader may have committed it, or not.
+    /// Marks the flow's outcome as unknown until the next leader reports it.
     pub fn is_doubted(&mut self, now: Nanos) {
         self.doubt = self.doubt.or(self.sent.and_then(|sent| sent.term));
         self.give_up = now + LEADER_WAIT_NS;
     }
 
-    /// Rows of a leader, which wait here until a client takes them.
+    /// Decodes a leader's rows and reserves memory for them until the client consumes them.
     ///
     /// # Errors
-    /// `XX000` for bytes that are no rows; `53200` where the account has no room for them. What a
-    /// write returns has happened and is not refused: its leader had it in its own account.
+    /// `XX000` for malformed rows; `53200` if the memory budget is exhausted. The rows of a write are
+    /// never refused: the write has happened, and its leader had budgeted for them.
     fn deliver(&mut self, rows: Rows, mut memory: Share) -> Result<Delivery> {
         self.has_rows = true;
         let credit = rows.size_bytes();
@@ -139,7 +141,7 @@ impl Flow {
 }
 
 impl Gateway {
-    /// A leader says whether a write has committed that another one was given.
+    /// Handles the reply to a query for the outcome of a write that was sent to a former leader.
     fn told(&mut self, context: Context<'_>, id: FlowId, reply: Reply) {
         let flow = self.live.get_mut(&id).expect("the caller looked it up");
         match (reply, &flow.fragment.work) {
@@ -156,7 +158,7 @@ impl Gateway {
                 self.finish(id, News::Finished(0, commit));
             }
             (Reply::Failed(error), _) => self.finish(id, News::Failed(error)),
-            // It has not applied what others have committed, or leads no more.
+            // The node has not applied its predecessors' entries yet, or no longer leads.
             _ => self.wait(id, context.now + LOOK_AGAIN_NS / 2),
         }
     }
@@ -230,14 +232,14 @@ impl Gateway {
         self.effects.push_back(Effect::Send(leader, Section::Requests, message));
     }
 
-    /// Lets a flow wait until `look_again` at the latest; nothing that is said of it is for it.
+    /// Makes a flow wait until `look_again` at the latest. Replies to its earlier attempt are ignored.
     pub(super) fn wait(&mut self, id: FlowId, look_again: Nanos) {
         let id = self.rename(id);
         self.waiting.insert(id);
         self.look_again = self.look_again.min(look_again);
     }
 
-    /// Gives work that has been at a leader another name: what that leader still says is of the old.
+    /// Gives a flow that was already sent a new id, so that late replies to the old id are dropped.
     fn rename(&mut self, id: FlowId) -> FlowId {
         let flow = self.live.get_mut(&id).expect("only live flows have names");
         if flow.sent.take().is_none() {
@@ -251,7 +253,7 @@ impl Gateway {
         next
     }
 
-    /// Says something to the leader that has a flow, if one has it.
+    /// Sends a message to the leader that has a flow, if any.
     pub(super) fn say(&mut self, id: FlowId, message: ToLeader) {
         let Some(flow) = self.live.get(&id) else { return };
         let Some(Sent { to, .. }) = flow.sent else { return };
@@ -262,9 +264,9 @@ impl Gateway {
         });
     }
 
-    /// Takes a reply of a leader.
+    /// Handles a leader's reply.
     pub(super) fn reply(&mut self, context: Context<'_>, from: NodeId, id: FlowId, reply: Reply) {
-        // What was given up in the meantime, or sent once more, is not waited for.
+        // Ignore replies to flows that were cancelled or retried.
         let Some(flow) = self.live.get_mut(&id) else { return };
         if !flow.is_at(from) {
             return;
@@ -309,7 +311,7 @@ impl Gateway {
             }
             Reply::NotLeader(leader) => {
                 if flow.fragment.staleness.take().is_some() {
-                    // The replica here is too old, and cannot catch up: the leader is asked.
+                    // The local replica is too stale and cannot catch up: send the read to the leader.
                     phantom_base::mark!("a_replica_is_too_old_for_a_read");
                     self.send(context, id);
                     return;
@@ -322,7 +324,7 @@ impl Gateway {
                     let error = no_leader(flow.fragment.group, flow.is_write);
                     self.finish(id, News::Failed(error));
                 } else {
-                    // The own replica hears of the leader soon; a hint may be older than that.
+                    // The local replica will soon learn the leader, and the hint may be out of date.
                     self.wait(id, context.now + LOOK_AGAIN_NS / 2);
                 }
             }
@@ -330,7 +332,7 @@ impl Gateway {
     }
 }
 
-/// What is told of a statement that has committed, and whose leader was lost with what it returns.
+/// The error for a statement that committed, but whose result was lost with its leader.
 fn unseen_result() -> Error {
     let message = "the statement has committed, but its leader was lost before it told the result";
     Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message).with_hint("Do not send it again.")
@@ -347,7 +349,7 @@ fn types_of(work: &Work) -> Vec<TypeId> {
     }
 }
 
-/// Whether a peer has to be sent a plan. It does not keep large ones.
+/// Whether a plan must be sent to a peer, and records it as sent. Peers do not cache large plans.
 fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
     if tree.len() > PLAN_BYTES_MAX {
         return true;
@@ -358,7 +360,7 @@ fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
     sent.insert(hash)
 }
 
-/// What is told of a message that is too large to travel.
+/// The error for a message that exceeds the size limit between nodes.
 pub fn too_large(what: &str, bytes: usize) -> Error {
     let message = format!(
         "the {what} takes {bytes} bytes between nodes; at most {MESSAGE_BYTES_MAX} are sent"

@@ -12,7 +12,7 @@ use crate::replication::entry::TxnId;
 pub(super) struct Holder {
     /// `NONE` once the link to it is gone.
     pub leader: NodeId,
-    /// The revision of the transaction's rows that it has.
+    /// The revision of the leader's copy of the transaction's overlay.
     pub has: Option<u64>,
     /// The last receipt from this group.
     pub receipt: Option<Grant>,
@@ -48,7 +48,8 @@ impl Gateway {
         }
     }
 
-    /// A leader of an older release is not told, and keeps the locks until the end.
+    /// Rolls a transaction back to a savepoint at its leaders. If a member's release lacks
+    /// savepoints, nothing is sent and the locks stay until the transaction ends.
     pub(super) fn undo(&mut self, context: Context<'_>, txn: TxnId, from: FlowId) {
         if context.leaders.named_by_all() & crate::SAVEPOINTS != 0 {
             for (group, holder) in self.holders(txn).collect::<Vec<_>>() {
@@ -57,7 +58,7 @@ impl Gateway {
         }
     }
 
-    /// Sends a message that needs no answer, if there is anybody to send it to.
+    /// Sends a message that needs no reply, unless `leader` is `NONE`.
     pub(super) fn tell_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
         if leader == self.node {
             self.effects.push_back(Effect::Here(group, message));

@@ -1,4 +1,4 @@
-//! What goes into a gateway and what comes out: inputs, effects, news for owners.
+//! The gateway's interface: its inputs, its effects, and the results that it delivers to owners.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Term, Timestamp};
@@ -14,10 +14,10 @@ use crate::leader::work::{
 use crate::replication::entry::TxnId;
 use crate::span::Spanned;
 
-/// Who gave work out. It has one flow at a time.
+/// The originator of a request. An owner has one flow at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Owner {
-    /// A session of this node, and which of its statements.
+    /// A session of this node, and the number of its statement.
     Session(u64, u64),
     /// The control plane, by its token.
     Control(u64),
@@ -27,25 +27,25 @@ pub enum Owner {
     Commit(u64, GroupId),
 }
 
-/// Work to give out.
+/// A new request for the gateway.
 pub struct Start {
-    /// Who wants it.
+    /// The originator, which receives the results.
     pub owner: Owner,
-    /// Whose leader does it.
+    /// The group whose leader runs the request.
     pub group: GroupId,
-    /// The applied catalog that it was bound to.
+    /// The catalog version that the request was bound to.
     pub catalog_version: u64,
-    /// What to do.
+    /// The operation to perform.
     pub work: Work,
-    /// The transaction that it is a part of; `None` if it is one by itself.
+    /// The enclosing transaction; `None` for autocommit.
     pub part: Option<Part>,
-    /// The pid of its session; 0 is nobody's.
+    /// The session's pid, or 0 without a session.
     pub pid: u32,
-    /// The advisory locks of its session, if that has some.
+    /// The session's advisory locks, if any.
     pub held: Option<Held>,
-    /// How long it waits for locks of others, in milliseconds; 0 is for ever.
+    /// The lock timeout in milliseconds; 0 means no limit.
     pub lock_timeout_ms: u32,
-    /// How old what it reads may be, if it need not be the newest.
+    /// The staleness bound, for a follower read.
     pub staleness: Option<Staleness>,
 }
 
@@ -66,27 +66,27 @@ impl Start {
     }
 }
 
-/// A transaction of this node, as far as leaders must know it. Cheap to clone.
+/// The state of a local transaction that leaders need. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Transaction {
-    /// Its id.
+    /// The transaction's id.
     pub txn: TxnId,
-    /// What it may see of others.
+    /// The isolation level.
     pub level: Level,
-    /// Its snapshot, if it has one.
+    /// The snapshot timestamp, if any.
     pub read_ts: Option<Timestamp>,
     /// The groups in which it has written or locked.
     pub groups: Map<GroupId, Written>,
 }
 
-/// What a transaction has written and locked in one group.
+/// A transaction's writes and locks in one group.
 #[derive(Clone, Debug, Default)]
 pub struct Written {
-    /// Its rows.
+    /// The buffered writes.
     pub overlay: Arc<Overlay>,
-    /// The timestamps of the rows that were too many for this node, sorted.
+    /// The sorted timestamps of the intents: writes too large to buffer on this node.
     pub intents: Arc<[u64]>,
-    /// Where it has locks that its commit cannot do without.
+    /// The grant of locks that must still be held at commit.
     pub grant: Option<Grant>,
 }
 
@@ -98,7 +98,7 @@ impl Written {
 }
 
 impl Transaction {
-    /// What the leader of a group must know for a statement after which the transaction goes on.
+    /// The transaction state to send to a group with a statement that leaves the transaction open.
     pub fn part(&self, group: GroupId) -> Part {
         let Self { txn, level, read_ts, .. } = *self;
         let Written { overlay, intents, grant } =
@@ -106,51 +106,52 @@ impl Transaction {
         Part { txn, level, read_ts, intents, finish: Finish::Keep, overlay, grant }
     }
 
-    /// The bytes of its rows on this node.
+    /// The size of the writes buffered on this node, in bytes.
     pub fn size_bytes(&self) -> usize {
         self.groups.values().map(|written| written.overlay.size_bytes()).sum()
     }
 }
 
-/// A part of a transaction of several statements.
+/// The state of a multi-statement transaction that accompanies a request to one group.
 pub struct Part {
     /// The transaction.
     pub txn: TxnId,
-    /// What it may see of others.
+    /// The isolation level.
     pub level: Level,
-    /// Its snapshot, if it has one.
+    /// The snapshot timestamp, if any.
     pub read_ts: Option<Timestamp>,
-    /// The timestamps of what it has written that is too much for this node, sorted.
+    /// The sorted timestamps of the intents: writes too large to buffer on this node.
     pub intents: Arc<[u64]>,
-    /// What becomes of it.
+    /// Whether the transaction commits or stays open after the request.
     pub finish: Finish,
-    /// What it has written in this group.
+    /// The buffered writes in this group.
     pub overlay: Arc<Overlay>,
-    /// Where it has locked rows that it has not written.
+    /// The grant for rows that the transaction has locked without writing them.
     pub grant: Option<Grant>,
 }
 
-/// What happens to a gateway.
+/// An event for the gateway's state machine.
 pub enum Input {
-    /// Work to give out.
+    /// Starts a request.
     Start(Start),
-    /// A leader says something of a flow.
+    /// A leader's reply to a flow.
     Reply(NodeId, FlowId, Reply),
-    /// The owner has taken rows of so many bytes: their sender may send more.
+    /// The owner has consumed this many bytes of rows, so the leader may send more.
     Taken(Owner, usize),
-    /// The owner wants no more; it hears nothing of the flow afterwards.
+    /// The owner abandons its flow, and receives nothing further from it.
     Cancel(Owner),
-    /// The owner of a write asks for its end. Its leader still tells how it ended: it may be too late.
+    /// The owner asks to cancel a write. The leader still reports the outcome, since it may be too
+    /// late.
     AskToCancel(Owner),
     /// A transaction has ended without a commit, in all groups.
     End(TxnId),
-    /// One has ended in all groups but those that commit it.
+    /// A transaction has ended in all groups except these, which commit it.
     EndExcept(TxnId, Vec<GroupId>),
-    /// The outcome of a commit across groups may be deleted in this one.
+    /// The outcome of a commit across groups may be deleted in this group.
     Forget(GroupId, TxnId),
-    /// One that goes on gives advisory locks back, or keeps them in a lower mode.
+    /// An open transaction releases advisory locks, or downgrades them to the given modes.
     Leave(GroupId, TxnId, Vec<(Vec<u8>, Option<Mode>)>),
-    /// One that goes on takes back what its flows have done, from this one on.
+    /// A transaction rolls back to a savepoint, undoing this flow and all later ones.
     Undo(TxnId, FlowId),
     /// The link to a peer is gone.
     PeerGone(NodeId),
@@ -158,55 +159,55 @@ pub enum Input {
     Time,
 }
 
-/// What a gateway wants done; effects are carried out in their order.
+/// An action for the driver. Effects are carried out in order.
 #[derive(Debug)]
 pub enum Effect {
-    /// Something for the leader of a group, which is on this node.
+    /// A message for a group's leader on this node.
     Here(GroupId, ToLeader),
     /// A message for a peer.
     Send(NodeId, Section, Vec<u8>),
-    /// Something for an owner.
+    /// A result for an owner.
     Tell(Owner, News),
 }
 
-/// What a flow has for its owner.
+/// A result of a flow, delivered to its owner. All but `Rows` and `Sequences` end the flow.
 #[derive(Debug)]
 pub enum News {
-    /// Rows.
+    /// A part of the result rows.
     Rows(Delivery),
-    /// What it did to sequences.
+    /// The statement's effects on sequences.
     Sequences(SequenceNews),
-    /// Rows of system relations; the end.
+    /// Rows of system relations.
     SystemRows(SystemRows),
-    /// The end: how many rows, and when it committed.
+    /// Success, with the row count and the commit timestamp.
     Finished(u64, Timestamp),
-    /// The end, and its transaction goes on.
+    /// Success of a statement whose transaction stays open.
     Kept(Box<Kept>),
-    /// The end of a `ShardWork`.
+    /// The result of a `ShardWork`.
     Shard(ShardReply),
-    /// The end of a job that spans groups, whose transaction goes on.
+    /// The result of a job that spans groups and leaves its transaction open.
     Spanned(Box<Spanned>),
     /// A snapshot of all groups.
     Snapshot(Reading),
-    /// The end: why.
+    /// The request failed.
     Failed(Error),
 }
 
-/// What this node knows of others.
+/// This node's view of the cluster.
 pub trait Leaders {
-    /// Who leads a group; none if nobody is known to.
+    /// The leader of a group, or `NONE` if none is known.
     fn leader(&self, group: GroupId) -> NodeId;
-    /// The term in which that one leads.
+    /// The term of that leader.
     fn term(&self, group: GroupId) -> Term;
     /// Whether there is a link to a peer.
     fn is_connected(&self, peer: NodeId) -> bool;
-    /// Whether a peer has said anything within `patience`.
+    /// Whether a message from the peer has arrived within `patience`.
     fn hears(&self, peer: NodeId, patience: Nanos) -> bool;
-    /// The newest stamp that this node has issued or seen.
+    /// The newest timestamp that this node has issued or seen.
     fn hlc(&self) -> Timestamp;
-    /// What the releases of all members can read (`FEATURES`).
+    /// The feature bits that all members support (`FEATURES`).
     fn named_by_all(&self) -> u64;
-    /// Bytes of all entries that are applied here, and the newest commit among them.
+    /// The total bytes of the entries applied here, and the newest commit timestamp among them.
     fn position(&self) -> (u64, Timestamp);
     /// Whether the cluster has shards.
     fn has_shards(&self) -> bool {
@@ -218,10 +219,10 @@ pub trait Leaders {
     }
 }
 
-/// What a step works with beside its input.
+/// The environment of one `step`.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
-    /// What this node knows of others.
+    /// This node's view of the cluster.
     pub leaders: &'a dyn Leaders,
     /// Monotonic time.
     pub now: Nanos,

@@ -1,4 +1,4 @@
-//! Leaders that are lost: what they had is sent again where that is harmless, else it is ended.
+//! Handling of lost leaders: their flows are retried where that is safe, and fail otherwise.
 
 use phantom_base::{Error, Nanos, NodeId, Set, sqlstate};
 
@@ -6,37 +6,38 @@ use super::{Context, Effect, Gateway, LEADER_WAIT_NS, News, wire};
 use crate::frame::Section;
 use crate::leader::work::{FlowId, ToLeader};
 
-/// How often a read follows its group from a lost leader to the next.
+/// The limit on retries of a read after lost leaders.
 const LOSSES_MAX: u32 = 3;
-/// How often it does so because a link broke: what ended one node must not end all.
+/// The limit on those retries after broken links: a read that crashed one node must not crash them
+/// all.
 const BREAKS_MAX: u32 = 1;
-/// How long a leader of the past may say nothing before its flows leave it. Each node tells the
-/// others of itself twice a second.
+/// How long a former leader may be silent before its flows are withdrawn. Every node sends its
+/// status to the others twice a second.
 const SILENCE_NS: Nanos = 2_000_000_000;
 
 impl Gateway {
-    /// A leader's node is gone: what it had is sent again if that is harmless.
+    /// Handles a closed link: retries or fails the flows that were sent to the peer.
     pub(super) fn peer_gone(&mut self, context: Context<'_>, peer: NodeId) {
         self.sent_plans.remove(&peer);
-        // Their locks have gone with the link.
+        // The peer releases these transactions' locks when the link closes.
         for holder in self.transactions.values_mut().filter(|holder| holder.leader == peer) {
             (holder.leader, holder.has) = (NodeId::NONE, None);
         }
-        // What waits to be sent to it would not arrive.
+        // Drop queued messages to the peer, which would not arrive.
         self.effects.retain(|effect| !matches!(effect, Effect::Send(to, ..) if *to == peer));
         let there = self.live.iter_mut().filter(|(_, flow)| flow.is_at(peer)).map(|(id, flow)| {
             flow.breaks += 1;
             *id
         });
-        // In the order in which they were given out.
+        // In the order in which they were sent.
         for id in there.collect::<Set<FlowId>>() {
             self.lose_leader(context, id, "the connection to its leader was lost");
         }
     }
 
-    /// Takes back what is at silent nodes that this node's replicas follow no longer. One that is
-    /// heard answers by itself, if only that it leads no more. Where nobody is followed the old
-    /// leader may still answer, but not for ever.
+    /// Withdraws flows from silent nodes that the local replicas no longer follow. A responsive
+    /// node answers by itself, if only with `NotLeader`. While a group has no known leader, the old
+    /// one gets a limited time to answer.
     pub(super) fn leave_former_leaders(&mut self, context: Context<'_>) {
         let mut lost = Vec::new();
         for (id, flow) in &mut self.live {
@@ -59,7 +60,7 @@ impl Gateway {
         }
         lost.sort_unstable();
         for (id, to) in lost {
-            // Should it wake up, it need not go on.
+            // If the node resumes, it can drop the request.
             let cancel = wire::encode_to_leader(&ToLeader::Cancel(id), false);
             self.effects.push_back(Effect::Send(to, Section::Requests, cancel));
             self.lose_leader(context, id, "its leader was deposed before it answered");

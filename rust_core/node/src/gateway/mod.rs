@@ -1,27 +1,27 @@
-//! The gateway: statements of this node that leaders of groups carry out, as flows.
+//! The gateway: routes this node's requests to group leaders, and retries them where that is safe.
 //!
-//! A flow is one sending of work to one leader, here or on a peer. Work is sent again, as a new flow,
-//! where that is certain to be harmless: when the leader said that it is none, when nobody led, when a
-//! read had not returned a row. What a leader had still to say of a flow that was left finds its name
-//! forgotten, also where the work has come back to that leader. Rules, each a script in
+//! A flow is one attempt at a request, sent to one leader on this node or a peer. A request is retried as a
+//! new flow only if that is certainly harmless: the node replied that it does not lead, there was no leader,
+//! or a read had not returned a row yet. Late replies to an abandoned flow are dropped because its id is no
+//! longer known, even if the retry goes to the same leader. Each of these rules has a script in
 //! `tests/scripts/gateway`:
 //!
-//! - A write whose leader was lost is sent again only when the next one says that it has not committed: it runs
-//!   in one term alone, and what leaders have committed their successors know. It is unknown (40003) if nobody
-//!   can tell.
-//! - A leader is lost to its flows when its link breaks, and also when the own replica follows another
-//!   one and it says nothing: a paused process keeps its links. One that has handed over in order still
-//!   answers what it was given.
-//! - After a broken link a read is sent again once and no more, for it may be what ended the node there.
-//! - A leader on this node gets work by value: nothing is encoded, and no plan is looked up by hash.
+//! - A write whose leader was lost is retried only after the next leader reports that it did not commit. This
+//!   is safe because the write can run in one term only, and a leader knows the commits of its predecessors.
+//!   If no leader can answer, the outcome is unknown (40003).
+//! - A leader counts as lost when its link breaks, or when it is silent and the local replica follows
+//!   another: a paused process keeps its links. A leader that transferred leadership still answers its
+//!   requests.
+//! - After a broken link a read is retried only once, because it may be the cause of the other node's crash.
+//! - A leader on this node receives requests by value, with no encoding and no plan lookup by hash.
 //!
-//! A machine: `step` takes an input and leaves effects; what it may know of others it asks of `Leaders`.
-//! An owner has one flow at a time and is its name for the gateway.
+//! This is a state machine: `step` takes an input and queues effects, and learns about other nodes through
+//! `Leaders`. An `Owner` has one flow at a time, and identifies it to the gateway.
 //!
 //! ```text
-//! flows    what is sent, and how far it is     wire     messages between nodes
-//! leaving  leaders that are lost               parts    messages cut for frames
-//! inputs   what goes in and comes out          holders  leaders that have locks of transactions
+//! flows    sending requests, handling replies   wire     messages between nodes
+//! leaving  the loss of leaders                  parts    splitting messages into frames
+//! inputs   inputs and effects                   holders  leaders that hold transactions' locks
 //! ```
 
 mod flows;
@@ -51,22 +51,22 @@ use crate::replication::entry::TxnId;
 
 /// How long a statement waits while its group has no leader.
 pub const LEADER_WAIT_NS: Nanos = 10_000_000_000;
-/// How often waiting flows look for a leader, and sent ones whether theirs still leads.
+/// The interval at which waiting flows look for a leader, and sent flows check that theirs still leads.
 pub const LOOK_AGAIN_NS: Nanos = 10_000_000;
 
 /// All flows of a node.
 pub struct Gateway {
     node: NodeId,
-    /// What owners have given out, by its flow at this moment.
+    /// Unfinished requests, by current flow id.
     live: NumberIndex<Box<Flow>>,
-    /// Their flows.
+    /// The current flow of each owner.
     by_owner: Map<Owner, FlowId>,
     next_flow: FlowId,
-    /// How much was given out: no two transactions have one number.
+    /// The number of transaction ids issued, which makes each unique.
     given: u64,
-    /// Flows that are at no leader.
+    /// Flows that wait for a leader.
     waiting: Set<FlowId>,
-    /// Who may hold locks of a transaction.
+    /// The leader that may hold a transaction's locks, for each group.
     transactions: Map<(TxnId, GroupId), Holder>,
     /// How many transactions of sessions have committed with one entry.
     commits: u64,
@@ -74,13 +74,13 @@ pub struct Gateway {
     sent_plans: Map<NodeId, Set<u128>>,
     effects: VecDeque<Effect>,
     look_again: Nanos,
-    /// When sent flows look whether their leader still leads.
+    /// When sent flows next check that their leader still leads.
     check_leaders: Nanos,
     memory: QueryMemory,
 }
 
 impl Gateway {
-    /// No flows yet.
+    /// Creates a gateway without flows.
     pub fn new(node: NodeId, memory: QueryMemory) -> Self {
         Self {
             node,
@@ -109,32 +109,33 @@ impl Gateway {
         self.commits
     }
 
-    /// How many flows have not ended.
+    /// The number of unfinished flows.
     pub fn len(&self) -> usize {
         self.live.len()
     }
 
-    /// Whether all have ended.
+    /// Whether all flows have finished.
     pub fn is_empty(&self) -> bool {
         self.live.is_empty()
     }
 
-    /// What one query may take.
+    /// The memory limits and accounting for queries.
     pub fn memory(&self) -> &QueryMemory {
         &self.memory
     }
 
-    /// Whether anything waits to be carried out.
+    /// Whether any effects are queued.
     pub fn has_effects(&self) -> bool {
         !self.effects.is_empty()
     }
 
-    /// What is to be done next.
+    /// Removes and returns the next effect to carry out.
     pub fn next_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
-    /// Whether an owner's work changes something, if only locks, and is at a leader, which tells how it ends.
+    /// Whether an owner's request writes or takes advisory locks, and has reached a leader. Only a leader can
+    /// then report its outcome.
     pub fn is_write_at_leader(&self, owner: Owner) -> bool {
         let flow = self.by_owner.get(&owner).and_then(|flow| self.live.get(flow));
         flow.is_some_and(|flow| {
@@ -143,12 +144,12 @@ impl Gateway {
         })
     }
 
-    /// When time alone makes a difference again.
+    /// The next time at which the gateway needs `Input::Time`.
     pub fn next_look(&self) -> Option<Nanos> {
         (!self.waiting.is_empty()).then_some(self.look_again)
     }
 
-    /// Takes an input.
+    /// Handles one input.
     pub fn step(&mut self, input: Input, context: Context<'_>) {
         match input {
             Input::Start(start) => self.start(context, start),
@@ -204,18 +205,18 @@ impl Gateway {
         }
     }
 
-    /// A name for a transaction, which no other has.
+    /// Issues a unique transaction id.
     pub fn next_txn(&mut self, leaders: &dyn Leaders) -> TxnId {
         self.given += 1;
         txn_id(self.node, leaders.hlc(), self.given)
     }
 
-    /// The name that the next flow gets; later ones are greater.
+    /// The id of the next flow. Ids only increase.
     pub fn next_flow(&self) -> FlowId {
         self.next_flow
     }
 
-    /// Sends what waited, where a leader is known now; gives up what waited too long.
+    /// Sends waiting flows whose leader is now known, and fails those that have waited too long.
     fn look(&mut self, context: Context<'_>) {
         let now = context.now;
         if now >= self.check_leaders {
@@ -269,11 +270,11 @@ impl Gateway {
             let has_committed = matches!(news, News::Finished(_, commit) if flow.is_write && commit > Timestamp::MIN);
             self.commits += u64::from(has_committed && matches!(flow.owner, Owner::Session(..)));
             match (flow.fragment.work.ends_transaction(), &news) {
-                // It may not have reached the leader that has its locks.
+                // The commit may not have reached the leader that holds the locks.
                 (true, News::Failed(_)) => self.end(txn, |of| of == group),
                 (true, _) => drop(self.transactions.remove(&(txn, group))),
                 (_, News::Kept(kept)) => {
-                    // The leader has done with its copy what its transaction does with this one.
+                    // The leader has applied the same writes to its copy of the overlay.
                     let revision = flow.fragment.overlay.revision() + kept.writes.len() as u64;
                     if let Some(holder) = self.transactions.get_mut(&(txn, group)) {
                         holder.has = Some(revision);
@@ -287,7 +288,7 @@ impl Gateway {
     }
 }
 
-/// A transaction's id: its begin timestamp, its gateway, its number there.
+/// Builds a transaction id from the begin timestamp, the gateway's node id and a counter.
 fn txn_id(node: NodeId, begin: Timestamp, number: u64) -> TxnId {
     let mut id = [0; 16];
     let (stamp, rest) = id.split_at_mut(8);

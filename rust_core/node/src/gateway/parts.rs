@@ -1,13 +1,13 @@
-//! Messages between gateways and leaders on their way out, cut so that each part fits a frame.
+//! Splits messages between gateways and leaders into parts that fit a frame, and reassembles them.
 //!
 //! ```text
 //! part   flags u8 (1 first, 2 last) | bytes
 //! ```
 //!
-//! Links keep order, so parts follow each other; a first part drops whatever was begun before it. A
-//! queue that is full lets the rest wait here; how much can wait is bounded by the credit of flows. What
-//! waits, and what has come in part, is counted in the node's memory and never refused: a part that is
-//! left out would end the link.
+//! Links preserve order, so parts arrive in sequence; a first part discards any incomplete message
+//! before it. When a link's queue is full, the remaining parts wait here, bounded by the flows' credit.
+//! Waiting and partly received messages count against the node's memory but are never refused, because a
+//! missing part would close the link.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -20,18 +20,18 @@ use super::wire;
 use crate::frame::Section;
 use crate::leader::work::{FlowId, Reply};
 
-/// A part of a message, in bytes.
+/// The largest payload of a part, in bytes.
 const PART_BYTES: usize = 256 << 10;
-/// A message beyond this is not one of ours, in bytes: an entry's bound with room for its names.
+/// The size limit of a message, in bytes. Leaves ample margin above the largest entry and its metadata.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// What stands before the rows of a reply takes less, in bytes.
+/// An upper bound on the bytes that precede the rows of a reply.
 const REPLY_HEAD_BYTES: usize = 64;
 
 const FIRST: u8 = 1;
 const LAST: u8 = 2;
 
-/// Parts that wait for room in the links' queues, and messages that have come in part.
+/// Outgoing parts that wait for space in the links' queues, and partly received messages.
 #[derive(Default)]
 pub struct Parts {
     waiting: Map<NodeId, VecDeque<(Section, Vec<u8>)>>,
@@ -40,7 +40,7 @@ pub struct Parts {
 }
 
 impl Parts {
-    /// Nothing yet; what it will hold is counted in `memory`.
+    /// Creates empty buffers, whose contents are charged to `memory`.
     pub fn new(memory: Share) -> Self {
         Self { memory, ..Self::default() }
     }
@@ -73,7 +73,7 @@ impl Parts {
         self.memory.count(self.memory.held() + message.len() + count);
     }
 
-    /// Queues a leader's reply; one that is too large to travel is replaced by its error (54000).
+    /// Queues a leader's reply. A reply over the size limit is replaced by an error (54000).
     pub fn push_reply(
         &mut self,
         gateway: NodeId,
@@ -82,7 +82,7 @@ impl Parts {
         reply: &Reply,
     ) {
         let rows = if let Reply::Rows(rows) = reply { rows.size_bytes() } else { 0 };
-        // Most are one part, which is written where it stays.
+        // Most replies fit one part, so encode directly into the buffer that is queued.
         let mut part = Vec::with_capacity(1 + REPLY_HEAD_BYTES + rows);
         part.push(FIRST | LAST);
         wire::envelope::begin(stamp, &mut part);
@@ -100,7 +100,7 @@ impl Parts {
         }
     }
 
-    /// Hands parts over as long as `send` takes them, peer by peer; whether anything still waits.
+    /// Passes each peer's parts to `send` until it refuses one. Returns whether any parts still wait.
     pub fn flush(&mut self, mut send: impl FnMut(NodeId, Section, Vec<u8>) -> bool) -> bool {
         let mut bytes = 0;
         for (peer, queue) in &mut self.waiting {
@@ -123,10 +123,10 @@ impl Parts {
         self.waiting[&peer].iter().map(|(_, part)| part.clone()).collect()
     }
 
-    /// Takes a part of a peer's message; the message if it was the last.
+    /// Accepts a part from a peer. Returns the whole message if this part completes it.
     ///
     /// # Errors
-    /// In words, for parts that do not fit together: the peer's link is to be closed.
+    /// A description, if the parts are malformed or too large. The caller must close the link.
     pub fn receive<'a>(
         &mut self,
         peer: NodeId,
@@ -160,7 +160,7 @@ impl Parts {
         Ok(message.map(Cow::Owned))
     }
 
-    /// A link has ended: what was on it is gone.
+    /// Drops all outgoing and partly received messages of a link that has closed.
     pub fn forget(&mut self, peer: NodeId) {
         self.waiting.remove(&peer);
         self.arriving.retain(|(from, _), _| *from != peer);

@@ -1,4 +1,4 @@
-//! One request: what it is, how far it is, what a worker does for it.
+//! The state of one request: its job, its stage, and the tasks that workers run for it.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Nanos, Term, Timestamp};
@@ -24,43 +24,44 @@ use super::work::{Prepare, ShardWork};
 use super::{Context, point};
 use crate::replication::entry::BoundTable;
 
-/// Rows that a gateway lets a flow send before it has taken any, in bytes.
+/// The initial flow control window: bytes of rows that a flow may send before its gateway consumes
+/// any.
 pub const CREDIT_BYTES: i64 = 1 << 20;
 
 pub struct Active {
     pub origin: Origin,
     pub scope: Scope,
-    /// What its transaction has written before.
+    /// The earlier writes of the request's transaction.
     pub overlay: Arc<Overlay>,
     pub job: Job,
     pub stage: Stage,
-    /// The term in which it got its latches: what it saw under them holds in no other.
+    /// The term in which the latches were taken. Rows read under them are valid only in that term.
     pub latched_in: Option<Term>,
-    /// How long it waits for locks, in milliseconds; 0 is for ever.
+    /// The lock timeout in milliseconds; 0 means no limit.
     pub lock_timeout_ms: u32,
-    /// When it gives up, while it waits for some.
+    /// The deadline of the current lock wait.
     pub waits_until: Option<Nanos>,
     pub is_cancelled: bool,
-    /// Tells a worker so, once one has had it.
+    /// The cancellation flag shared with workers, created on first use.
     cancelled: Option<Arc<AtomicBool>>,
-    /// How often the statement was begun again.
+    /// The number of times that the statement was restarted.
     pub repeats: u32,
-    /// Intents that it has written and its transaction does not have yet, or that it commits.
+    /// Intents written but not yet handed to the transaction, or the intents being committed.
     pub intents: Vec<Timestamp>,
     /// Set if the commit is one part of a commit across groups.
     pub prepare: Option<Box<Prepare>>,
     /// Whether a read has waited for a prepared part, and takes a new timestamp for that once.
     pub has_met_prepared: bool,
-    /// What it has written over rows that lie at its gateway.
+    /// Writes over rows that are buffered at the gateway, to be returned to it.
     pub kept: Vec<(Vec<u8>, Own)>,
     /// Bytes of rows that may still be sent.
     pub credit: i64,
     pub budget: StepBudget,
-    /// For its plan and values, as long as it lasts.
+    /// Memory for the plan and parameters, held for the life of the request.
     _statement: Share,
-    /// Rows that it has found, while a worker has them.
+    /// Memory for fetched rows while a worker evaluates them.
     pub found: Share,
-    /// Rows to return and to write, until they are answered.
+    /// Memory for rows to return or write, held until the reply.
     pub held: Share,
 }
 
@@ -97,7 +98,7 @@ impl Active {
         }
     }
 
-    /// Nobody waits for it any more.
+    /// Marks the request as cancelled, and signals any worker that runs it.
     pub fn cancel(&mut self) {
         self.is_cancelled = true;
         if let Some(cancelled) = &self.cancelled {
@@ -105,7 +106,7 @@ impl Active {
         }
     }
 
-    /// What tells a worker that nobody waits any more.
+    /// Returns the flag through which a worker sees cancellation.
     pub fn flag(&mut self) -> Arc<AtomicBool> {
         let is_cancelled = self.is_cancelled;
         self.cancelled.get_or_insert_with(|| Arc::new(AtomicBool::new(is_cancelled))).clone()
@@ -116,17 +117,17 @@ impl Active {
 pub enum Job {
     Point(PointJob),
     Steps(Box<StepsJob>),
-    /// A query of a newer catalog than this node has applied.
+    /// A query bound to a newer catalog than this node has applied.
     OfNewer(Box<Query>),
     /// A query that cannot start yet.
     Blocked(Box<Query>, Blocker),
-    /// A query that calls for values of sequences.
+    /// A query that waits for sequence values.
     WantsValues(Box<Query>, Calls),
-    /// What sets them aside.
+    /// The leader's own request to reserve sequence values.
     SetAside(Box<Aside>),
     ReadRows(Vec<RowSpan>),
     WriteRows(Vec<RowPut>),
-    /// The commit of what lies over the group's rows, bound to these tables.
+    /// The commit of a transaction's buffered writes, which were bound to these tables.
     Commit(Vec<BoundTable>),
     Advisory(Advisory),
     Shard(ShardWork),
@@ -142,7 +143,7 @@ pub enum Blocker {
 }
 
 impl Job {
-    /// What is to be done for some work; `None` if the gateway has to send its plan first.
+    /// Creates the job for `work`. Returns `None` if the gateway must send the plan first.
     pub fn of(
         context: &mut Context<'_>,
         work: Work,
@@ -168,7 +169,7 @@ impl Job {
         }))
     }
 
-    /// Whether the keys that it locks are known before it looks at anything.
+    /// Whether the keys to lock are known before any row is read.
     pub fn takes_latches_first(&self) -> bool {
         match self {
             Self::Point(job) => job.takes_locks(),
@@ -182,7 +183,8 @@ impl Job {
         }
     }
 
-    /// The whole keys that it writes or locks, over what its transaction has written, and how.
+    /// The full keys that the job writes or locks, with their lock modes. A commit takes them from
+    /// `overlay`.
     pub fn latched_keys(&self, overlay: &Overlay) -> Vec<(Vec<u8>, Mode)> {
         let mode = |own: &Own| mode_of_write(own.seen > Timestamp::MIN, own.row.is_some());
         match self {
@@ -214,12 +216,12 @@ impl Job {
         }
     }
 
-    /// Whether it gives advisory locks back.
+    /// Whether the job releases advisory locks.
     pub fn leaves_locks(&self) -> bool {
         matches!(self, Self::Advisory(Advisory { ask: AdvisoryAsk::Leave(_), .. }))
     }
 
-    /// Whether it has run before, and runs again over what there is now that it has its locks.
+    /// Whether the job is running again on the newest rows, now that it holds its locks.
     pub fn looks_again(&self) -> bool {
         matches!(self, Self::Steps(job) if job.looks_again())
     }
@@ -233,7 +235,7 @@ impl Job {
         }
     }
 
-    /// The stored tables whose schema keys must stay as they are.
+    /// The stored tables whose schema keys must not change.
     pub fn bound_tables(&self) -> Vec<BoundTable> {
         match self {
             Self::Commit(tables) => tables.clone(),
@@ -242,7 +244,7 @@ impl Job {
         }
     }
 
-    /// What it reads at a timestamp, if it does.
+    /// The keys or span that the job reads at a timestamp, if any.
     pub fn reads(&self) -> Option<Reads> {
         Some(match self {
             Self::Point(job) => Reads::Keys(job.full_keys()),
@@ -255,50 +257,54 @@ impl Job {
 }
 
 pub enum Stage {
-    /// Not begun.
+    /// Not started.
     New,
-    /// For the catalog that its gateway knows.
+    /// Waiting for the catalog version that the gateway has.
     Catalog,
-    /// For a `Blocker` to go.
+    /// Waiting for a `Blocker` to clear.
     Blocked,
-    /// For the first barrier of a new leader.
+    /// Waiting for the first barrier of a new leader.
     Ready,
-    /// For the barrier whose stamp is the snapshot of its transaction.
+    /// Waiting for the barrier whose timestamp becomes the transaction's snapshot.
     Snapshot,
-    /// For a barrier of its own.
+    /// Waiting for the request's own read barrier.
     Barrier,
-    /// For proposals in flight at or below its timestamp.
+    /// Waiting for proposals in flight at or below the read timestamp.
     InFlight(Timestamp, Term),
-    /// For latches.
+    /// Waiting for latches.
     Latches,
-    /// For a transaction that has written rows which it wants, with these intents.
+    /// Waiting for the transaction whose intents, at this timestamp, cover rows that the request
+    /// needs.
     Intents(Timestamp),
-    /// For a prepared part that holds a lock which it would otherwise refuse to wait for.
+    /// Waiting for a prepared part to release a lock, although the request normally waits for no
+    /// lock.
     Prepared,
-    /// For values of a sequence.
+    /// Waiting for sequence values.
     Values,
-    /// A worker has it.
+    /// Running on a worker.
     Working,
-    /// For the gateway to take rows.
+    /// Waiting for the gateway to consume rows.
     Credit,
-    /// For an entry of intents over these rows, sorted. What is then answered, if it was the last.
+    /// Waiting for an entry with intents for these sorted keys. Holds the answer if the entry is
+    /// the last.
     Writing(Vec<Vec<u8>>, Option<Answer>),
-    /// For its entry. What is then answered, and when it commits.
+    /// Waiting for the proposed entry. Holds the answer and the commit timestamp.
     Proposed(Answer, Timestamp),
-    /// For a barrier that proves what it saw; then it is answered.
+    /// Waiting for a barrier to confirm that this node led when it read. Holds the result to send
+    /// then.
     Confirm(Result<Answer, Error>),
 }
 
-/// What a finished request returns beside its end.
+/// The result of a finished request.
 #[derive(Debug, Default)]
 pub struct Answer {
     pub rows: Vec<Rows>,
     pub count: u64,
-    /// What is written, where its transaction goes on.
+    /// Writes for the gateway to buffer, if the transaction continues.
     pub kept: Vec<(Vec<u8>, Own)>,
-    /// Whether rows are locked for it that are not written.
+    /// Whether the request locked rows without writing them.
     pub locks_rows: bool,
-    /// What it did to sequences.
+    /// The request's effects on sequences.
     pub news: SequenceNews,
 }
 
@@ -308,15 +314,15 @@ impl Answer {
     }
 }
 
-/// What a worker is given: values that nobody else changes.
+/// A task for a worker. Its data is owned or immutable, so it can run on any thread.
 pub enum Task {
-    /// Look keys up, waiting for the disk.
+    /// Look up keys, reading from disk if necessary.
     Fetch(Fetch),
-    /// Find the keys of a statement.
+    /// Compute the keys of a point statement.
     Keys(Box<PointJob>),
-    /// Find what becomes of the rows under them.
+    /// Evaluate a point statement on the rows found under its keys.
     Evaluate(Box<PointJob>, Vec<Option<StoredRow>>),
-    /// Take a step.
+    /// Run one step of a query.
     Step(Box<Running>),
     /// Read system rows.
     Scan(Reader, Vec<RowSpan>),
@@ -326,39 +332,39 @@ pub enum Task {
 pub struct Fetch {
     pub(super) view: View,
     pub(super) keys: Vec<Vec<u8>>,
-    /// Intents that must not be over them, sorted.
+    /// Sorted timestamps of other transactions' intents, which must not cover the keys.
     pub(super) open: Vec<Timestamp>,
     pub(super) check: StorageCheck,
     pub(super) wanted: Wanted,
     pub(super) memory: Share,
 }
 
-/// What has become of a task after one turn on a worker.
+/// The state of a task after one turn on a worker.
 pub enum Turn {
-    /// It wants another one, after those of others.
+    /// The task needs another turn, and queues behind other tasks.
     Again(Task),
-    /// It comes home.
+    /// The task has a result for the node's thread.
     Done(Worked),
 }
 
-/// What a worker has come to.
+/// The result of a `Task`.
 pub enum Worked {
-    /// Rows, and their part of the node's memory.
+    /// The rows found, and the memory reserved for them.
     Fetched(Result<(Vec<Option<StoredRow>>, Share), Error>),
-    /// Somebody's intents are over them.
+    /// Another transaction's intents, at this timestamp, cover one of the keys.
     Taken(Timestamp),
-    /// What a statement touches.
+    /// The keys that a point statement touches.
     Keys(Result<Touched, Error>),
-    /// Effects.
+    /// The result and writes of a point statement.
     Evaluated(Result<Evaluated, Error>),
-    /// A step.
+    /// The result of one step of a query.
     Stepped(Box<Stepped>),
     /// System rows.
     SystemRows(Result<SystemRows, Error>),
 }
 
 impl Task {
-    /// Does a turn of it, on whatever thread.
+    /// Runs one turn of the task on the calling thread.
     pub fn turn(self) -> Turn {
         Turn::Done(match self {
             Self::Fetch(Fetch { view, keys, open, check, wanted, mut memory }) => {

@@ -1,4 +1,4 @@
-//! How a request gets to look: barriers for reads, latches for writes, and the look-up itself.
+//! Admission of requests: barriers for reads, latches for writes, then the lookup of rows.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Term, Timestamp, sqlstate};
@@ -64,7 +64,8 @@ impl GroupLeader {
                 self.block(context, request, blocker);
             }
             Job::WantsValues(..) => self.draw_values(context, request),
-            // Its transaction sees what was committed before it had the lock.
+            // Lock first, so that the transaction's snapshot includes all commits made before it got the
+            // lock.
             Job::Advisory(_) => self.latch(context, request),
             _ if has_snapshot && snapshot.is_none() => {
                 self.ask_barrier(context, request, Stage::Snapshot);
@@ -95,7 +96,7 @@ impl GroupLeader {
         context.effects.push_back(Effect::Work(self.group, request, task));
     }
 
-    /// Ends a request that replication did not take; nothing was done.
+    /// Ends a request that replication refused. The request had no effect.
     pub(super) fn refused(
         &mut self,
         context: &mut Context<'_>,
@@ -173,7 +174,7 @@ impl GroupLeader {
         }
     }
 
-    /// A barrier has opened.
+    /// Resumes a request whose barrier has opened at `stamp`.
     pub(super) fn opened(
         &mut self,
         context: &mut Context<'_>,
@@ -202,12 +203,12 @@ impl GroupLeader {
             Stage::Barrier => {
                 let reads = active.job.reads().expect("only reads ask for such a barrier");
                 if active.scope.staleness.is_some() {
-                    // Nothing at or below it is yet to come.
+                    // No commit at or below this timestamp is outstanding.
                     active.scope.read_ts = Some(stamp);
                     self.read(context, request, stamp, term, Some(reads));
                     return;
                 }
-                // A snapshot is read as it was, whatever the barrier says of now.
+                // A transaction with a snapshot reads at the snapshot, not at the barrier's timestamp.
                 let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
                 let at = snapshot.unwrap_or(stamp);
                 let until = if let Job::Shard(ShardWork::Fence(fence)) = &active.job {
@@ -248,8 +249,8 @@ impl GroupLeader {
         }
     }
 
-    /// The read may look now, unless leadership went while it waited. `reads` is what it touches, where
-    /// that is at hand.
+    /// Starts an admitted read, unless leadership was lost while it waited. `reads` passes the keys or span
+    /// if the caller has computed them.
     pub(super) fn read(
         &mut self,
         context: &mut Context<'_>,
@@ -272,12 +273,12 @@ impl GroupLeader {
             return self.fenced(context, request);
         }
         if !self.has_its_schema(context.shared, request) {
-            // Its gateway and this node may both not have heard yet that a table was dropped.
+            // Neither the gateway nor this node may have applied the drop of the table yet.
             self.fail(context, request, stale_schema());
             return;
         }
         let scope = &self.get(request).scope;
-        // Who looks again has waited for all up to now, and finds its rows in its snapshot all the same.
+        // A statement that runs again has waited for all commits so far, but still reads its snapshot.
         let (own, at) = (Arc::clone(&scope.intents), scope.read_ts.unwrap_or(stamp));
         let horizon = &context.shared.horizon;
         let reading = if of_replica {
@@ -319,7 +320,7 @@ impl GroupLeader {
         }
     }
 
-    /// Asks for the latches of a write, once this node may look for it.
+    /// Requests the latches of a write, after waiting until this leader is ready to serve it.
     pub(super) fn latch(&mut self, context: &mut Context<'_>, request: RequestId) {
         if self.term.is_none() || self.has_lost_its_transaction(request) {
             self.outlived(context, request);
@@ -383,7 +384,7 @@ impl GroupLeader {
         }
     }
 
-    /// The write holds its latches: what it sees from here on is the newest.
+    /// Reads the rows of a write that has got its latches, and so sees their newest versions.
     pub(super) fn latched(&mut self, context: &mut Context<'_>, request: RequestId) {
         assert!(self.term.is_some(), "who waits for latches is sent away with leadership");
         let term = self.term;
@@ -402,11 +403,11 @@ impl GroupLeader {
         }
         let latched = active.job.latched_keys(&active.overlay);
         let keys: Vec<Vec<u8>> = latched.into_iter().map(|(key, _)| key).collect();
-        // A commit compares with what others have committed.
+        // A commit validates against committed rows, so it ignores its own overlay.
         let own =
             if let Job::Commit(_) = active.job { Arc::default() } else { active.overlay.clone() };
         let intents = Arc::clone(&active.scope.intents);
-        // Both at once: what is committed in between would be neither seen nor waited for.
+        // Take both atomically: a commit in between would be neither seen nor waited for.
         let (sight, open) = context.shared.horizon.newest(self.group, &intents);
         let open = if open.is_empty() { open } else { self.of_others(request, open) };
         let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
@@ -430,8 +431,8 @@ impl GroupLeader {
         self.fetch(context, request, &view, keys, (open, check));
     }
 
-    /// Looks keys up, on this thread if memory has them all, else on a worker. Those of `open` are intents
-    /// that must not be over them.
+    /// Looks up keys, on this thread if all are cached and otherwise on a worker. `open` lists intents of
+    /// other transactions that must not cover the keys.
     pub(super) fn fetch(
         &mut self,
         context: &mut Context<'_>,
@@ -488,8 +489,8 @@ impl GroupLeader {
         }
     }
 
-    /// Takes what a worker has come to, unless nobody waits for it any more, or it has looked under the
-    /// latches of a leadership that has gone.
+    /// Handles a worker's result. Discards it if the request was cancelled, or if its latches belong to an
+    /// earlier term.
     pub(super) fn worked(&mut self, context: &mut Context<'_>, request: RequestId, worked: Worked) {
         if self.get(request).is_cancelled {
             self.fail(context, request, cancelled());
@@ -511,7 +512,7 @@ impl GroupLeader {
     }
 }
 
-/// Whether rows of a snapshot are others now, as far as memory can tell; a commit looks again.
+/// Whether any of the rows has changed since the snapshot. Uses only cached rows; the commit checks again.
 fn is_changed(newest: &View, snapshot: &View, keys: &[Vec<u8>]) -> bool {
     let version = |view: &View, key: &[u8]| match view.get_cached(key) {
         Ok(Cached::Hit(row)) => Some(row.map(|row| row.version())),
@@ -523,7 +524,7 @@ fn is_changed(newest: &View, snapshot: &View, keys: &[Vec<u8>]) -> bool {
     })
 }
 
-/// What kept the versions of a snapshot has gone with its leader, and then they have.
+/// The error for a snapshot whose versions were garbage-collected after the leader that pinned them was lost.
 fn snapshot_too_old() -> Error {
     let message = "could not serialize access: the transaction's snapshot is no longer there";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)

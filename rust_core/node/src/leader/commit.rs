@@ -1,4 +1,5 @@
-//! From writes to an entry, and from its end to an answer.
+//! The commit path: proposes a request's writes as a log entry, and replies when the outcome is
+//! known.
 
 use std::borrow::Cow;
 
@@ -21,10 +22,10 @@ use super::transactions::schema::schema_key_in;
 use crate::replication::entry::{BoundTable, NewEntry};
 use phantom_sql::system::NOBODYS;
 
-/// The largest entry of a transaction that is one entry, in bytes.
+/// The size limit of a transaction that commits in a single entry, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 4 << 20;
 
-/// A row to be written, under its whole key.
+/// A row to write or delete, with its full key.
 pub struct Put<'a> {
     pub key: Vec<u8>,
     pub row: Option<Cow<'a, [u8]>>,
@@ -37,21 +38,21 @@ impl<'a> Put<'a> {
     }
 }
 
-/// Whether a write deletes, or goes to the catalog as those of DROP and TRUNCATE do.
+/// Whether a write is a delete or a catalog write, like those of DROP and TRUNCATE.
 pub fn adds_no_row(key: &[u8], has_row: bool) -> bool {
     !has_row || RelationId::parse(key).is_some_and(|(of, _)| of.number < FIRST_USER_OID)
 }
 
-/// The stored tables that writes were bound to, as an entry names them.
+/// The stored tables among `tables`, in the form in which an entry records them.
 pub fn bound_to(tables: &[Arc<Table>]) -> Vec<BoundTable> {
     let stored = tables.iter().filter(|table| table.colocation != NOBODYS);
     stored.map(|table| BoundTable::of(table)).collect()
 }
 
-/// A write as its whole key, its row and the version that it was written over.
+/// A write as its full key, its new row and the version that it replaces.
 pub type KeyedWrite<'a> = (Vec<u8>, Option<&'a [u8]>, Timestamp);
 
-/// A write under its whole key.
+/// Converts a write to a `KeyedWrite`.
 pub fn keyed(write: &RowWrite) -> KeyedWrite<'_> {
     let seen = match write.seen {
         Seen::Nothing => Timestamp::MIN,
@@ -61,26 +62,27 @@ pub fn keyed(write: &RowWrite) -> KeyedWrite<'_> {
     (whole_key(write), write.row.as_deref(), seen)
 }
 
-/// A row as its transaction keeps it, under its whole key.
+/// Converts a write to its full key and its entry in the transaction's overlay.
 pub fn own_of(write: &RowWrite) -> (Vec<u8>, Own) {
     let (key, row, seen) = keyed(write);
     (key, Own { row: row.map(Arc::from), seen })
 }
 
-/// What nobody knows of a write whose leader was lost.
+/// The error (40003) for a write whose outcome is unknown because its leader was lost.
 pub fn unknown_outcome() -> Error {
     let message = "the statement may have committed or not: its leader changed meanwhile";
     Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
         .with_hint("Look whether it took effect before you send it again.")
 }
 
-/// The tables that a transaction has written are no longer what they were.
+/// The error for a concurrent schema change to a table that the transaction wrote.
 fn changed_schema() -> Error {
     let message = "could not serialize access due to a concurrent change of the schema";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message).with_hint("Nothing was done; try again.")
 }
 
-/// Whether rows of so many bytes can go together: those of a statement by key, or a single one.
+/// Checks the size of writes that must share one entry: a single row, or the rows of a point
+/// statement.
 ///
 /// # Errors
 /// `54000` beyond the largest entry.
@@ -95,8 +97,7 @@ pub fn check_write_bytes(bytes: usize) -> Result<(), Error> {
 }
 
 impl GroupLeader {
-    /// Proposes the writes of a request that holds the latches of their keys and has seen that
-    /// they are what it takes them for.
+    /// Proposes the writes of a request that holds their latches and has validated their versions.
     pub(super) fn propose(
         &mut self,
         context: &mut Context<'_>,
@@ -165,7 +166,7 @@ impl GroupLeader {
         context.effects.push_back(Effect::Propose(group, request, entry));
     }
 
-    /// Commits what a statement writes, or leaves it to its transaction.
+    /// Commits a statement's writes, or adds them to its transaction if that continues.
     pub(super) fn write(
         &mut self,
         context: &mut Context<'_>,
@@ -178,7 +179,8 @@ impl GroupLeader {
         let active = self.get(request);
         let (keeps, has_intents) = (active.scope.keeps(), !active.intents.is_empty());
         if !keeps && writes.is_empty() && !has_intents {
-            // It has locked rows, and may have waited for who has emptied their table.
+            // The statement locked rows, and may have waited for a transaction that truncated their
+            // table.
             let checked = self.check_schema(context.shared, request, tables);
             self.prove(context, request, true, checked.map(|()| answer));
             return;
@@ -197,11 +199,12 @@ impl GroupLeader {
             return;
         }
         answer.kept = writes.iter().map(own_of).collect();
-        // What it saw may have been a deposed leader's.
+        // Confirm leadership: a deposed leader may have read stale rows.
         self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
     }
 
-    /// What stands under the rows of a transaction now is known: is it what it has seen?
+    /// Checks that the rows still have the versions that the transaction read, then proposes or
+    /// prepares the commit.
     pub(super) fn commit_checked(
         &mut self,
         context: &mut Context<'_>,
@@ -232,7 +235,7 @@ impl GroupLeader {
                 Err(concurrent_update())
             }
             None => Err(changed_schema()),
-            // It only locked, and holds them still.
+            // The transaction only locked rows, and still holds the locks.
             Some(_) if overlay.is_empty() && !has_intents && !is_prepare => {
                 self.prove(context, request, true, Ok(Answer::default()));
                 return;
@@ -256,8 +259,9 @@ impl GroupLeader {
         }
     }
 
-    /// The clock's bound is not durable yet, as after a pause: the write looks again under the same
-    /// latches when the log has moved. What it has to answer is found again.
+    /// Parks a write until the clock's upper bound is durable again, as after a pause. The write
+    /// keeps its latches, and reads its rows and computes its answer again when the log has
+    /// advanced.
     pub(super) fn await_stamp(
         &mut self,
         context: &mut Context<'_>,
@@ -270,7 +274,7 @@ impl GroupLeader {
         context.shared.awaits_stamps = true;
     }
 
-    /// Lets a write keep its latches, and look at its rows again when it is freed.
+    /// Makes a write keep its latches and read its rows again when it resumes.
     fn look_again_later(&mut self, request: RequestId, answer: Option<Answer>) {
         assert!(self.is_in_its_term(request), "latches are good for one leadership");
         let active = self.get(request);
@@ -280,13 +284,13 @@ impl GroupLeader {
         }
     }
 
-    /// What a request writes to, in words.
+    /// Names the target of a write for error messages.
     pub(super) fn target(&mut self, request: RequestId) -> String {
         let table = self.get(request).job.tables().first();
         table.map_or_else(|| "the catalog".to_owned(), |table| format!("table \"{}\"", table.name))
     }
 
-    /// An entry has come to its end: the request is answered.
+    /// Handles the outcome of a request's proposal.
     pub(super) fn proposal_ended(
         &mut self,
         context: &mut Context<'_>,
@@ -304,14 +308,15 @@ impl GroupLeader {
             }
             _ => panic!("a proposal ended that was not in flight"),
         };
-        // They are committed, or whoever leads next decides.
+        // The intents are committed, or the next leader decides their fate.
         self.get(request).intents.clear();
         match outcome {
             Outcome::Committed => {
                 self.is_set_aside(context, request);
                 self.answer(context, request, Ok(answer), commit);
             }
-            // Another entry stands at its index: it is lost for certain and may be sent again.
+            // Another entry took its index, so the write certainly did not commit and can be
+            // retried.
             Outcome::Superseded => self.send_away(context, request),
             Outcome::Unknown => {
                 self.answer(context, request, Err(unknown_outcome()), Timestamp::MIN);

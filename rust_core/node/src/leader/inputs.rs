@@ -1,4 +1,4 @@
-//! What goes into a leader and what comes out: inputs, effects, what it asks of the replica below.
+//! The leader's interface: its inputs, its effects, and its synchronous calls to the replica.
 
 use std::collections::VecDeque;
 
@@ -10,46 +10,47 @@ use super::work::{FlowId, Fragment, Origin, Reply, Staleness, ToLeader};
 use super::{NoRoom, RequestId, Shared, Task, Worked};
 use crate::replication::entry::{NewEntry, TxnId};
 
-/// What happens to a leader.
+/// An event for the leader's state machine.
 pub enum Input {
-    /// A gateway gives work.
+    /// A gateway sends a request.
     Run(Origin, Fragment),
-    /// A gateway has taken so many bytes of rows.
+    /// A gateway has consumed this many bytes of rows.
     Credit(Origin, u64),
     /// A transaction of a gateway has ended without a commit.
     End(TxnId),
-    /// It goes on, and gives advisory locks back or keeps them in a lower mode.
+    /// An open transaction releases advisory locks, or downgrades them to the given modes.
     Leave(TxnId, Vec<(Vec<u8>, Option<Mode>)>),
-    /// One that goes on takes back what its flows have done, from this one on.
+    /// A transaction rolls back to a savepoint, undoing this flow and all later ones.
     Undo(TxnId, FlowId),
     /// The outcome of a commit across groups may be deleted.
     Forget(TxnId),
-    /// A gateway wants no more. What is proposed goes on; how it ends is still told.
+    /// A gateway cancels a request. A proposal in flight continues, and its outcome is still
+    /// reported.
     Cancel(Origin),
-    /// The link to a gateway is gone: nobody waits for its flows, and nothing of them is answered.
+    /// The link to a gateway has closed. Its requests are cancelled and get no reply.
     GatewayGone(NodeId),
-    /// This node leads the group.
+    /// This node has become the group's leader.
     Led(Term),
-    /// It leads it no more.
+    /// This node has lost leadership.
     Lost,
-    /// A barrier has opened: at this stamp, in this term.
+    /// A barrier has opened at this timestamp, in this term.
     Open(RequestId, Timestamp, Term),
     /// A proposal has ended; a committed one is applied.
     Ended(RequestId, Outcome),
-    /// Replication did not take what a request asked of it; nothing was done.
+    /// Replication refused a request's barrier or proposal, which had no effect.
     Refused(RequestId, Refusal),
-    /// This node has applied what the catalog's group had committed, or cannot.
+    /// This node has caught up with the catalog's group, or has failed to.
     CatalogIsNew(RequestId, Result<(), Error>),
-    /// A worker is through with its task.
+    /// A worker has finished a task.
     Worked(RequestId, Worked),
-    /// The log has moved: the clock may issue stamps again.
+    /// The log has advanced, so the clock can issue timestamps again.
     Stamps,
-    /// It is so late; only who waits for locks no longer than a while minds.
+    /// The current time, which expires lock waits and triggers housekeeping.
     Time(Nanos),
 }
 
 impl Input {
-    /// What a gateway says.
+    /// Converts a gateway's message to an input.
     pub fn of(gateway: NodeId, message: ToLeader) -> Self {
         match message {
             ToLeader::Run(fragment) => Self::Run(Origin { gateway, flow: fragment.flow }, fragment),
@@ -63,7 +64,7 @@ impl Input {
     }
 }
 
-/// Why replication did not take something.
+/// The reason why replication refused a barrier or proposal.
 #[derive(Debug)]
 pub enum Refusal {
     /// This node does not lead the group.
@@ -74,51 +75,53 @@ pub enum Refusal {
     Failed(Error),
 }
 
-/// What a leader wants done; effects are carried out in their order.
+/// An action for the driver. Effects are carried out in order.
 #[derive(Debug)]
 pub enum Effect {
-    /// A barrier in the group. It ends as `Open` or `Refused`.
+    /// Request a read barrier. Answered by `Open` or `Refused`.
     Barrier(GroupId, RequestId),
-    /// A state of this replica, whoever leads, that is no older. It ends as `Open` or `Refused`.
+    /// Request a timestamp of the local replica within the staleness bound, whichever node leads.
+    /// Answered by `Open` or `Refused`.
     Replica(GroupId, RequestId, Staleness),
-    /// An entry. It ends as `Ended` or `Refused`.
+    /// Propose an entry. Answered by `Ended` or `Refused`.
     Propose(GroupId, RequestId, NewEntry),
-    /// A task for a SQL worker. It ends as `Worked`.
+    /// Run a task on a SQL worker. Answered by `Worked`.
     Work(GroupId, RequestId, Task),
-    /// The newest catalog. It ends as `CatalogIsNew`.
+    /// Catch up with the newest catalog. Answered by `CatalogIsNew`.
     Catalog(GroupId, RequestId),
-    /// Something for a gateway.
+    /// Send a reply to a gateway.
     Reply(Origin, Reply),
 }
 
-/// What a leader may ask of the replica below it and is told at once.
+/// The leader's synchronous calls to the local replica.
 pub trait Replica {
-    /// A stamp above all that this node has issued or seen; `None` while the log does not cover one.
+    /// Issues a timestamp above all that this node has issued or seen. Returns `None` until the
+    /// clock's durable upper bound covers it.
     fn tick(&mut self) -> Option<Timestamp>;
-    /// Who is believed to lead a group.
+    /// The last known leader of a group.
     fn leader(&self, group: GroupId) -> NodeId;
     /// Monotonic time.
     fn now(&self) -> Nanos;
-    /// Merges a stamp into the clock; false if it is too far ahead.
+    /// Advances the clock to `stamp`. Returns false if `stamp` is too far ahead.
     fn observe(&mut self, stamp: Timestamp) -> bool;
-    /// The last index that is applied of a group.
+    /// The applied index of a group.
     fn applied(&self, group: GroupId) -> LogIndex;
     /// Whether the cluster has shards.
     fn has_shards(&self) -> bool;
 }
 
-/// What a step works with beside its input.
+/// The environment of one `step`.
 pub struct Context<'a> {
-    /// What all groups of the node share.
+    /// State common to all groups of the node.
     pub shared: &'a mut Shared,
-    /// The replica below.
+    /// The local replica.
     pub replica: &'a mut dyn Replica,
-    /// What is to be done.
+    /// The queue of effects for the driver.
     pub effects: &'a mut VecDeque<Effect>,
 }
 
 impl Context<'_> {
-    /// A stamp whose lowest bit is `parity`.
+    /// Issues a timestamp whose lowest bit is `parity`.
     pub(super) fn tick_with_parity(&mut self, parity: u64) -> Option<Timestamp> {
         std::iter::from_fn(|| self.replica.tick()).find(|stamp| stamp.0 & 1 == parity)
     }
@@ -129,10 +132,10 @@ impl Context<'_> {
         }
     }
 
-    /// Tells a gateway that this node does not lead a group.
+    /// Replies that this node does not lead the group, naming the leader if it is known.
     pub fn not_leader(&mut self, group: GroupId, origin: Origin) {
         let leader = self.replica.leader(group);
-        // This node's own name would send the gateway round in a circle.
+        // Naming this node would make the gateway retry here in a loop.
         let leader = if leader == self.shared.node() { NodeId::NONE } else { leader };
         self.reply(origin, Reply::NotLeader(leader));
     }

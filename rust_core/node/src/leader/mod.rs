@@ -1,38 +1,40 @@
-//! The leader of one group: requests admitted, run, committed, answered.
+//! The leader of one group: admits, executes, commits and answers requests.
 //!
-//! A machine: `step` takes one input and leaves effects; what it asks of replication and of workers is
-//! carried out by whoever drives it, and comes back as further inputs. It never proposes, sends or
-//! waits by itself, so nothing in it can pass replication by. What all groups of a node share stands in
+//! This is a state machine: `step` takes one input and queues effects. The driver carries out the effects
+//! on replication and the workers, and feeds the results back as inputs. The leader never proposes, sends
+//! or waits by itself, so it cannot bypass replication. State common to all groups of a node is in
 //! `Shared`.
 //!
-//! Every request is one `Active` with a number, in one `Stage` at a time. Workers get values that
-//! nobody changes and give back what they found. Rules, each a script in `tests/scripts/leader`:
+//! Each request is a numbered `Active`, in one `Stage` at a time. Workers receive immutable values and
+//! return their results. A read barrier confirms that this node still leads, and yields a timestamp. Each
+//! of these rules has a script in `tests/scripts/leader`:
 //!
-//! - A read waits for a barrier, takes the barrier's stamp as its timestamp, waits for proposals in
-//!   flight below it, and compares the term before its first row.
-//! - A write by key holds its latches before it looks; a write that scanned takes them afterwards
-//!   and runs again if a version is no longer the one it saw.
-//! - What a write saw under its latches holds in the term in which it got them. If its leader fell and
-//!   rose while a worker had it, nothing of it is proposed or answered: it is begun again.
-//! - A write that turns out to write nothing, or to fail, is answered only after a barrier: what it
-//!   saw may have been a deposed leader's.
-//! - Whatever a request keeps beyond a turn of the node's thread has a share of the node's memory.
-//! - A query that a gateway has bound to a newer catalog than this node has applied waits for that
-//!   catalog: binding it once more would change nothing.
-//! - Nothing is answered as committed before its entry is applied here. What leadership took away
-//!   while it was in flight is unknown (40003), never failed.
-//! - What came over a link is answered over that link or not at all.
-//! - A read that need not see the newest runs on any replica, at the last commit that is applied there; it
-//!   needs no term.
+//! - A read waits for a barrier, reads at the barrier's timestamp, waits for proposals in flight below
+//!   that timestamp, and checks the term before its first row.
+//! - A write by key takes its latches before it reads. A write that scans takes them afterwards, and runs
+//!   again if the version of a row has changed.
+//! - Rows read under latches are valid only in the term in which the latches were taken. If leadership was
+//!   lost and regained while a worker had the request, the request starts again, and nothing of its first
+//!   run is proposed or returned.
+//! - A write that fails or writes nothing is answered only after a barrier, because it may have read the
+//!   stale state of a deposed leader.
+//! - Memory that a request holds beyond one turn of the node's thread counts against the node's budget.
+//! - A query bound to a newer catalog than this node has applied waits for that catalog: binding it again
+//!   would change nothing.
+//! - A commit is acknowledged only after its entry is applied here. If leadership is lost while the entry
+//!   is in flight, the outcome is reported as unknown (40003), never as failed.
+//! - A request is answered over the link that it arrived on, or not at all.
+//! - A read that tolerates staleness runs on any replica, at the last commit applied there, and needs no
+//!   term.
 //!
 //! ```text
-//! work      what is given and answered      admit    barriers, latches, look-ups
-//! active    one request                     point    statements by key
-//! shared    what groups share               steps    statements in steps, on workers
-//! turns     leadership and gateways that    commit   from writes to an entry, and its end
-//!           come and go                     rows     rows and system rows; storage reads them
-//! sequences what `nextval` returns          transactions  locks, snapshots, what was read
-//! inputs    what goes in and comes out      shards   statements and commits that span groups
+//! work       requests and replies             admit         barriers, latches, lookups
+//! active     the state of one request         point         statements by key
+//! shared     state common to all groups       steps         statements run in steps on workers
+//! turns      leader changes, cancellation     commit        proposing writes, reporting the outcome
+//! sequences  values for `nextval`             transactions  locks, snapshots, read sets
+//! inputs     inputs and effects               shards        statements and commits that span groups
+//! rows       row lookups and system rows      storage       the executor's view of the rows
 //! ```
 
 mod active;
@@ -87,37 +89,37 @@ pub use turns::cancelled;
 use work::{ANY_TERM, Finish, Fragment, Kept, Level, Origin, Reply, Work};
 use work::{ShardWork, Visit};
 
-/// The number of a request, which no other request of this node has; its token in replication.
+/// Identifies a request on this node. Also serves as the request's token in replication.
 pub use phantom_mvcc::RequestId;
 
-/// What the barrier of a new leader is asked for with; requests have their numbers below.
+/// The token of a new leader's first barrier. All request ids are smaller.
 pub const READY: RequestId = 1 << 62;
 
-/// What the aborts of intents are proposed with.
+/// The token of entries that abort intents.
 pub const ABORTS: RequestId = READY + 1;
 /// The token of entries that only delete outcomes. Nobody waits for them.
 pub const FORGETS: RequestId = READY + 2;
 
-/// The leader of a group, while there is anything to lead. It outlives a leadership: what is in
-/// flight holds its latches until its end is known.
+/// The leader state of one group. It outlives a term of leadership, because a proposal in flight holds its
+/// latches until its outcome is known.
 pub struct GroupLeader {
     group: GroupId,
     /// The term in which this node leads; `None` while it does not.
     term: Option<Term>,
     /// Whether all entries of former leaders are applied here.
     is_ready: bool,
-    /// Writes that wait for that.
+    /// Writes that wait for `is_ready`.
     unready: Vec<RequestId>,
     admissions: Admissions,
     transactions: Map<TxnId, Transaction>,
     recent: Recent,
     active: NumberIndex<Box<Active>>,
     by_origin: Map<Origin, RequestId>,
-    /// Requests that may go on since something else ended.
+    /// Requests whose wait has ended, queued to resume.
     freed: VecDeque<RequestId>,
-    /// Writes with their latches that wait until the clock may issue a stamp.
+    /// Latched writes that wait until the clock can issue a timestamp.
     unstamped: Vec<RequestId>,
-    /// When requests that wait for locks give up.
+    /// The deadlines of lock waits.
     deadlines: Set<(Nanos, RequestId)>,
     /// Requests that wait for values, by sequence.
     awaiting_values: Map<u32, Vec<RequestId>>,
@@ -126,7 +128,7 @@ pub struct GroupLeader {
 }
 
 impl GroupLeader {
-    /// A group that this node does not lead yet.
+    /// Creates the state for a group that this node does not lead yet.
     pub fn new(group: GroupId) -> Self {
         Self {
             group,
@@ -152,27 +154,27 @@ impl GroupLeader {
         self.term.is_some()
     }
 
-    /// The set whose rows it holds.
+    /// The id of the set whose rows this group holds.
     fn set(&self) -> u32 {
         crate::catalog::set_of_group(self.group)
     }
 
-    /// Whether there is nothing left to lead or to end: it may be dropped.
+    /// Whether this node neither leads the group nor has requests in it, so the state can be dropped.
     pub fn is_idle(&self) -> bool {
         self.term.is_none() && self.active.is_empty()
     }
 
-    /// How many requests have not ended.
+    /// The number of active requests.
     pub fn count(&self) -> usize {
         self.active.len()
     }
 
-    /// Whether it has a request of that name.
+    /// Whether a request from this origin is active.
     pub fn has(&self, origin: Origin) -> bool {
         self.by_origin.contains_key(&origin)
     }
 
-    /// Takes an input and lets go on what it freed.
+    /// Handles one input, then resumes the requests that it unblocked.
     pub fn step(&mut self, input: Input, context: &mut Context<'_>) {
         match input {
             Input::Run(origin, fragment) => self.run(context, origin, fragment),
@@ -211,7 +213,7 @@ impl GroupLeader {
         self.keep_house(context);
     }
 
-    /// Takes work of a gateway.
+    /// Starts a request from a gateway.
     fn run(&mut self, context: &mut Context<'_>, origin: Origin, fragment: Fragment) {
         let staleness = fragment.staleness.as_deref().copied().filter(|_| !self.leads());
         if !self.leads() && staleness.is_none() {
@@ -243,7 +245,7 @@ impl GroupLeader {
         if let Work::Query(query) = &mut work
             && level > Level::ReadCommitted
         {
-            // Steps compare what they have seen before they write it, wherever that goes.
+            // Execution in steps checks row versions before it writes, to the overlay or as intents.
             query.is_point &= overlay.size_bytes() <= context.shared.intents_from_bytes / 2;
         }
         if let Work::Query(query) = &mut work {
@@ -297,14 +299,14 @@ impl GroupLeader {
         self.begin(context, request);
     }
 
-    /// Answers work that takes no request of its own; whether it is such.
+    /// Answers work that needs no `Active`. Returns whether the work was answered.
     fn is_answered_at_once(
         &self,
         context: &mut Context<'_>,
         origin: Origin,
         fragment: &Fragment,
     ) -> bool {
-        // One that was on its way while this node lost its leadership and got it back is given up by now.
+        // The request was in transit while leadership was lost and regained: its gateway has abandoned it.
         let is_given_up = fragment.in_term > ANY_TERM && self.term != Some(fragment.in_term);
         match fragment.work {
             _ if is_given_up && !mutant!("writes_of_a_former_term") => {
@@ -317,8 +319,8 @@ impl GroupLeader {
         true
     }
 
-    /// Says whether a transaction has committed that was given to the leader of a term; not before all is
-    /// applied that others have committed, nor while it is under way here.
+    /// Reports whether a transaction sent to the leader of term `given_in` has committed. Refuses until
+    /// the entries of former leaders are applied, and while the transaction has a request here.
     fn tell_outcome(&self, context: &mut Context<'_>, origin: Origin, txn: TxnId, given_in: Term) {
         let is_open = self.active.values().any(|active| active.scope.txn == txn);
         if !self.is_ready || self.term < Some(given_in) || is_open {
@@ -345,7 +347,7 @@ impl GroupLeader {
         context.reply(active.origin, Reply::Failed(error));
     }
 
-    /// Sends a request back to its gateway, which looks for another leader. Nothing was done.
+    /// Returns a request unexecuted to its gateway, which then looks for the leader.
     fn send_away(&mut self, context: &mut Context<'_>, request: RequestId) {
         for waiting in self.awaiting(request) {
             self.send_away(context, waiting);
@@ -358,7 +360,7 @@ impl GroupLeader {
         context.not_leader(self.group, origin);
     }
 
-    /// Sends what a finished request returns, and forgets it.
+    /// Sends the result of a finished request and removes the request.
     fn answer(
         &mut self,
         context: &mut Context<'_>,
@@ -386,7 +388,7 @@ impl GroupLeader {
                     self.keep_written(context.shared, *active, &kept);
                     Reply::Kept(Box::new(Kept { count, read_ts, writes: kept, grant, intents }))
                 } else {
-                    // Who reads a replica is told up to where.
+                    // A follower read reports the timestamp that it read at.
                     let read = active.scope.read_ts.filter(|_| active.scope.staleness.is_some());
                     Reply::Finished { count, commit: read.unwrap_or(commit) }
                 };
@@ -396,12 +398,12 @@ impl GroupLeader {
         }
     }
 
-    /// Forgets a request: latches go, and whoever waited for them goes on.
+    /// Removes a request, releases its latches and queues their waiters.
     fn end(&mut self, request: RequestId) -> Box<Active> {
         let waiting = self.awaiting(request);
         self.freed.extend(waiting);
         let active = self.active.remove(&request).expect("a request in hand is active");
-        // The names of a link that is gone are given out again.
+        // A request whose link closed is not in `by_origin`: its flow id may have been reused.
         if active.origin.gateway != NodeId::NONE {
             self.by_origin.remove(&active.origin);
         }
@@ -421,8 +423,8 @@ impl GroupLeader {
         active
     }
 
-    /// Lets requests go on that waited for latches or proposals which are gone. Whatever ends one
-    /// only queues the next: a long line of them must not become a deep stack.
+    /// Resumes requests whose wait for latches or proposals has ended. A finishing request only queues its
+    /// waiters, so that a long chain of them cannot overflow the stack.
     fn go_on(&mut self, context: &mut Context<'_>) {
         loop {
             self.abort_intents(context);

@@ -1,9 +1,8 @@
-//! Point plans at the leader.
+//! Execution of point plans: statements that find all of their rows by key.
 //!
-//! Nearly all of them are evaluated where they are, on the node's thread, under a meter of a
-//! millisecond or two. One that takes more is evaluated again from the beginning on a worker, under
-//! the meter of a query, while its latches are held: first its keys, if they are what takes long,
-//! then what becomes of its rows. Until it is proposed it can be cancelled.
+//! Nearly all are evaluated inline on the node's thread, with a budget of a millisecond or two. A plan that
+//! exceeds the budget is evaluated again on a worker, with a query's limits: first its keys, if they were the
+//! slow part, then its rows, under its latches. The statement can be cancelled until it is proposed.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NodeId, Result, Timestamp, sqlstate};
@@ -27,7 +26,7 @@ use super::transactions::snapshots::StorageCheck;
 use super::work::{Call, Level, Query};
 use super::{Context, ENTRY_BYTES_MAX, GroupLeader, Replica, RequestId};
 
-/// A point plan with its values and what it touches.
+/// A point plan with its parameters and the keys that it touches.
 #[derive(Clone)]
 pub struct PointJob {
     planned: Arc<Planned>,
@@ -35,12 +34,12 @@ pub struct PointJob {
     eval: EvalContext,
     hidden_keys: Vec<[u8; 12]>,
     touched: Touched,
-    /// Whether its rows stay on this node.
+    /// Whether the gateway is on this node, so that rows need no encoding.
     is_local: bool,
     /// See `Query::defers`.
     defers: bool,
     effort: Effort,
-    /// Whether it has locked rows as if they were in its way, for others have locked them.
+    /// Whether it took weaker locks on keys that others hold, assuming that rows exist under them.
     expects_rows: bool,
     /// For an INSERT with a snapshot: whether a row newer than the snapshot has one of its keys.
     meets_newer_row: bool,
@@ -50,17 +49,17 @@ pub struct PointJob {
     violation: Option<Error>,
 }
 
-/// How much a point plan is for the node's thread.
+/// Whether a point plan is cheap enough for the node's thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Effort {
     Little,
-    /// Too much: a worker has not even told the keys yet.
+    /// Too expensive, and a worker has yet to compute the keys.
     TooMuchForKeys,
-    /// Too much, and its keys are known.
+    /// Too expensive, but the keys are known.
     TooMuch,
 }
 
-/// What a point plan comes to, given its rows.
+/// The answer and the writes of an evaluated point plan.
 pub struct Evaluated {
     answer: Answer,
     writes: Vec<RowWrite>,
@@ -71,17 +70,17 @@ impl PointJob {
         self.planned.point.as_ref().expect("a point job has a point plan")
     }
 
-    /// Whether it locks the row that it is about, to write it or not.
+    /// Whether the statement locks its rows, to write them or for a locking clause.
     pub fn takes_locks(&self) -> bool {
         self.planned.takes_locks()
     }
 
-    /// What it locks without writing it.
+    /// The statement's locking clause, such as FOR UPDATE.
     pub fn lock(&self) -> Option<RowLock> {
         self.planned.locks.first().copied()
     }
 
-    /// How it locks its rows.
+    /// The mode in which the statement locks its rows.
     pub fn mode(&self) -> Mode {
         match (&self.planned.query.command, self.lock()) {
             (Command::Update { .. }, _) => Mode::NoKeyUpdate,
@@ -94,7 +93,7 @@ impl PointJob {
         matches!(self.planned.query.command, Command::Insert(_))
     }
 
-    /// Its tables.
+    /// The tables that the plan is bound to.
     pub fn tables(&self) -> &[Arc<Table>] {
         &self.planned.tables
     }
@@ -104,17 +103,17 @@ impl PointJob {
         self.effort == Effort::TooMuchForKeys
     }
 
-    /// The keys that it touches, without their table.
+    /// The keys that the statement touches, without their table prefix.
     pub fn keys(&self) -> &[Vec<u8>] {
         self.touched.keys()
     }
 
-    /// Whole keys, as storage has them, in the order of those that it touches.
+    /// The full storage keys, in the order of `keys`.
     pub fn full_keys(&self) -> Vec<Vec<u8>> {
         self.latched_keys().into_iter().map(|(key, _)| key).collect()
     }
 
-    /// The same, with how it locks each. A row that new ones refer to keeps its key.
+    /// The full keys with their lock modes. Parents of foreign keys are locked in `KeyShare` mode.
     pub fn latched_keys(&self) -> Vec<(Vec<u8>, Mode)> {
         let own = self.mode();
         let places = self.plan().places(&self.touched);
@@ -124,30 +123,30 @@ impl PointJob {
         places.map(locked).collect()
     }
 
-    /// Whether it touches a key outside a set.
+    /// Whether the statement touches a key of a distributed table outside `set`.
     pub fn is_outside(&self, set: u32) -> bool {
         self.plan()
             .places(&self.touched)
             .any(|(table, key, _)| table.is_distributed() && table.set_of(key) != set)
     }
 
-    /// How a new row locks one that is in its way.
+    /// The mode in which an INSERT locks a conflicting row.
     fn mode_of_conflict(&self) -> Option<Mode> {
         let Command::Insert(insert) = &self.planned.query.command else { return None };
         Some(if insert.update.is_some() { Mode::NoKeyUpdate } else { Mode::KeyShare })
     }
 
-    /// What it touches.
+    /// Computes the keys that the statement touches.
     pub fn find_keys(&self) -> Result<Touched> {
         self.plan().run(&self.parameters, &self.eval).touches(&self.hidden_keys, self.defers)
     }
 
-    /// Bytes of the rows that it has made, until they are written.
+    /// The size of the new rows that the job holds until they are written.
     pub fn size_bytes(&self) -> usize {
         self.touched.size_bytes()
     }
 
-    /// What becomes of the rows under its keys.
+    /// Computes the answer and the writes from the rows found under the keys.
     pub fn evaluate(&self, found: &[Option<StoredRow>]) -> Result<Evaluated> {
         let run = self.plan().run(&self.parameters, &self.eval);
         let effect = run.effect(&self.touched, found)?;
@@ -164,7 +163,7 @@ impl PointJob {
         (insert.skip_conflicts || insert.update.is_some()).then_some(insert)
     }
 
-    /// The rows that ON CONFLICT is about, of those that were found.
+    /// The rows of `found` that conflict on an arbiter of ON CONFLICT.
     fn in_conflict<'a>(&self, found: &'a [Option<StoredRow>]) -> Vec<&'a StoredRow> {
         let Some(insert) = self.on_conflict() else { return Vec::new() };
         let own = self.tables().first().map(|table| table.oid);
@@ -177,7 +176,7 @@ impl PointJob {
         rows.filter_map(|(_, row)| row.as_ref()).collect()
     }
 
-    /// The job as a worker gets it: with the meter of a query.
+    /// Copies the job for a worker, with a query's meter in place of the brief one.
     fn for_worker(&self, meter: Meter) -> Box<Self> {
         let mut job = Box::new(self.clone());
         job.eval.meter = meter;
@@ -193,12 +192,12 @@ pub(super) fn query_job(
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Job>> {
     let Query { mut is_point, call, eval, defers } = query;
-    // What a point plan writes goes into one entry, and is not much more than the call.
+    // A point plan's writes must fit one entry, and are not much larger than the call.
     is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
     let mut eval = EvalContext { draws: Draws::of(&mut context.shared.random), ..eval };
     let database = eval.format.names.database();
     if matches!(call, Call::Remote { .. }) {
-        // What relations are called does not travel: each node has the catalog.
+        // Relation names are not sent: every node has the catalog.
         let (path, asker) = (eval.format.names.path().cloned(), eval.format.names.asker());
         let catalog = context.shared.catalog.seen_by(own, database)?;
         if database.is_some() {
@@ -231,7 +230,7 @@ pub(super) fn query_job(
             let query = Query { is_point, call, eval, defers };
             return Ok(Some(Job::WantsValues(Box::new(query), calls)));
         };
-        // In steps it is given more.
+        // Execution in steps can draw more values.
         is_point &= is_enough;
     }
     let (parameters, is_local) = match call {
@@ -270,8 +269,8 @@ pub(super) fn query_job(
     Ok(Some(Job::Point(job)))
 }
 
-/// Row ids for an INSERT into a table without a key: this node and its clock. `None` while the
-/// clock cannot issue stamps.
+/// Generates row ids from the node id and the clock, for an INSERT into a table without a primary key.
+/// Returns `None` while the clock cannot issue timestamps.
 pub fn hidden_keys(
     node: NodeId,
     replica: &mut dyn Replica,
@@ -297,8 +296,9 @@ impl GroupLeader {
         self.point_job(request).for_worker(Meter::of_query(&context.shared.memory, flag))
     }
 
-    /// Has new rows not wait for those who have locked what is in their way: that stays. Only rows that are there
-    /// are locked so for long; who finds none locks its key for good (`wants_more`).
+    /// Weakens an INSERT's locks on keys that others hold in a weak mode, so that it does not wait for a
+    /// conflicting row that will stay anyway. Such locks last long only on existing rows. If no row is found
+    /// after all, the INSERT takes the full lock (`wants_more`).
     pub(super) fn expect_rows(&mut self, request: RequestId, wanted: &mut [(Vec<u8>, Mode)]) {
         let active = self.active.get_mut(&request).expect("a request in hand is active");
         let owner = active.scope.owner;
@@ -313,15 +313,15 @@ impl GroupLeader {
         }
     }
 
-    /// INSERT .. ON CONFLICT has locked its keys as those of new rows. Its transaction keeps what that needs
-    /// which it has come to write.
+    /// INSERT .. ON CONFLICT locks all of its keys as for new rows. This narrows the locks that its
+    /// transaction keeps to those that the actual writes need.
     fn leave_unneeded(&mut self, request: RequestId, writes: &[RowWrite]) {
         let active = self.active.get_mut(&request).expect("a request in hand is active");
         let Job::Point(job) = &mut active.job else { return };
         if !active.scope.keeps() || job.on_conflict().is_none() {
             return;
         }
-        // Should it have to look again, it asks for what it lacks then.
+        // If the statement reads again, it requests the missing locks then.
         job.expects_rows = true;
         let of_parents = |(key, mode)| (key, (mode == Mode::KeyShare).then_some(mode));
         let of_write = |write: &RowWrite| {
@@ -352,13 +352,13 @@ impl GroupLeader {
         })
     }
 
-    /// Lets a worker find the keys of a request that has not begun.
+    /// Has a worker compute the keys of a request that has not started.
     pub(super) fn find_keys(&mut self, context: &mut Context<'_>, request: RequestId) {
         let task = Task::Keys(self.point_for_worker(context, request));
         self.give(context, request, task);
     }
 
-    /// A worker has found the keys: the request begins, if this node still leads.
+    /// Starts a request whose keys a worker has computed, unless it needs a leader and leadership was lost.
     pub(super) fn keys_found(
         &mut self,
         context: &mut Context<'_>,
@@ -378,7 +378,7 @@ impl GroupLeader {
         }
     }
 
-    /// The rows under the keys are known: evaluates, here or on a worker.
+    /// Evaluates a point plan on the fetched rows, inline or on a worker.
     pub(super) fn point_found(
         &mut self,
         context: &mut Context<'_>,
@@ -392,7 +392,7 @@ impl GroupLeader {
             return self.prove(context, request, true, Err(error));
         }
         if self.wants_more(request, found) {
-            // Others may have found the same: nobody waits for who waits for him.
+            // Release before locking again: two requests that upgrade the same lock would deadlock.
             self.release(request);
             self.latch(context, request);
             return;
@@ -451,7 +451,7 @@ impl GroupLeader {
         }
     }
 
-    /// Holds the rows that a worker evaluates.
+    /// Reserves memory for the rows that a worker evaluates.
     fn hold_found(
         &mut self,
         context: &Context<'_>,
@@ -466,7 +466,7 @@ impl GroupLeader {
         Ok(())
     }
 
-    /// Answers, proposes, or proves first.
+    /// Finishes an evaluated point plan: passes on its writes, or replies through `prove`.
     pub(super) fn point_evaluated(
         &mut self,
         context: &mut Context<'_>,
@@ -483,7 +483,7 @@ impl GroupLeader {
         self.note_inserted_keys(request);
         let active = self.get(request);
         active.found.release();
-        // What a read returns is on its way at once.
+        // The rows of a read are sent at once and need no reservation.
         let evaluated = evaluated.and_then(|evaluated| {
             let bytes = if takes_locks { evaluated.answer.size_bytes() } else { 0 };
             active.held.resize(made + bytes).map(|()| evaluated)
@@ -493,7 +493,7 @@ impl GroupLeader {
                 self.leave_unneeded(request, &writes);
                 return self.write(context, request, &planned.tables, &writes, answer);
             }
-            // It may have waited for a change of its table: then these are not its rows, nor its rules.
+            // The statement may have waited for a schema change, which makes its rows and constraints stale.
             _ if takes_locks && !self.has_its_schema(context.shared, request) => {
                 Err(stale_schema())
             }
@@ -518,8 +518,8 @@ impl GroupLeader {
         }
     }
 
-    /// Answers a read at once; of what took locks and wrote nothing, first proves that this node led
-    /// when it looked.
+    /// Answers a plain read at once. For a request that took locks but wrote nothing, first confirms with a
+    /// barrier that this node was the leader when it read.
     pub(super) fn prove(
         &mut self,
         context: &mut Context<'_>,
@@ -531,7 +531,7 @@ impl GroupLeader {
             self.outlived(context, request);
         } else if takes_locks {
             self.ask_barrier(context, request, Stage::Confirm(result));
-            // It writes nothing: whoever waits for its latches may go on.
+            // Nothing is written, so the latches can be released before the barrier opens.
             self.release(request);
         } else {
             self.answer(context, request, result, Timestamp::MIN);

@@ -1,13 +1,13 @@
-//! What a write is told when disks are full.
+//! Refusal of writes when disks are full.
 
 use phantom_base::{Error, GroupId, sqlstate};
 
 use super::{Context, GroupLeader, RequestId};
 
-/// Why there is no room for an entry of a group.
+/// Describes why a group lacks the free space for an entry.
 #[derive(Clone, Debug)]
 pub struct NoRoom {
-    /// Whether another node is about to lead the group, or may be.
+    /// Whether leadership is moving, or may move, to another node.
     pub is_leaving: bool,
     /// This node's own disk, if it is full.
     pub own: Option<FullDisk>,
@@ -15,22 +15,22 @@ pub struct NoRoom {
     pub full: Vec<String>,
 }
 
-/// A disk under its reserve; sizes in bytes.
+/// A disk with less free space than its reserve. Sizes are in bytes.
 #[derive(Clone, Debug)]
 pub struct FullDisk {
     /// The node's name.
     pub name: String,
-    /// What is free.
+    /// Free space.
     pub free: u64,
-    /// All there is.
+    /// Total capacity.
     pub total: u64,
-    /// What is kept for the node itself.
+    /// Space reserved for the node's own use.
     pub reserve: u64,
 }
 
 impl GroupLeader {
-    /// Ends a write for which there is no room; nothing was done. If another node is about to lead
-    /// the group, the gateway waits for that one; else it is 53100.
+    /// Ends a write that was refused for lack of free space. If leadership is about to move, the
+    /// gateway retries at the new leader; otherwise the write fails with 53100.
     pub(super) fn no_room(&mut self, context: &mut Context<'_>, request: RequestId, room: &NoRoom) {
         if room.is_leaving {
             phantom_base::mark!("a_write_waits_for_a_leader_with_room");
@@ -61,7 +61,7 @@ fn disk_full(group: GroupId, target: &str, room: &NoRoom) -> Error {
         .with_hint("Delete rows, drop tables, or give the disks more space: writes then go on by themselves.")
 }
 
-/// A size for people.
+/// Formats a size in MiB or GiB.
 fn shown(bytes: u64) -> String {
     if bytes >= 10 << 30 { format!("{} GiB", bytes >> 30) } else { format!("{} MiB", bytes >> 20) }
 }

@@ -1,4 +1,4 @@
-//! Rows between storage, workers and gateways; system rows.
+//! Row lookups, the encoding of result rows for gateways, and reads and writes of system rows.
 
 use std::borrow::Cow;
 
@@ -20,24 +20,23 @@ use super::{Context, GroupLeader, RequestId};
 use crate::catalog::{number_key, schema_row};
 use crate::columns;
 
-/// A part of a result is at least so large, in bytes, where another one follows it. It is larger by
-/// less than a row.
+/// The minimum size of every part of a result but the last, in bytes. A part exceeds it by less than a row.
 const PART_BYTES: usize = 256 << 10;
 
 /// More than this is copied by a worker: 16 MiB of rows take the node's thread some milliseconds.
 const HERE_BYTES_MAX: usize = 1 << 20;
 
-/// What is wanted of the rows under some keys.
+/// The data that a lookup returns for each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
-    /// Their bytes, of at most so many together.
+    /// The row's bytes. The value limits the total size of all rows.
     Rows(usize),
-    /// Their versions alone: is each still what a statement has seen?
+    /// Only the version, to validate an earlier read.
     Versions,
 }
 
 impl Wanted {
-    /// A row as it is wanted.
+    /// Copies the requested data of a row.
     fn of(self, row: &Seen<'_>) -> StoredRow {
         let bytes = match self {
             Self::Rows(_) => row.bytes().to_vec(),
@@ -47,7 +46,8 @@ impl Wanted {
     }
 }
 
-/// Looks keys up if memory has them all, and if they are not too much for the node's thread.
+/// Looks up keys without I/O. Returns `None` on a cache miss, or if the rows are too large to copy on the
+/// node's thread.
 pub(super) fn fetch_cached(
     view: &View,
     keys: &[Vec<u8>],
@@ -67,10 +67,10 @@ pub(super) fn fetch_cached(
     Ok(Some(found))
 }
 
-/// Looks keys up, waiting for the disk. `memory` holds what it copies.
+/// Looks up keys, reading from disk if necessary. The copied rows are charged to `memory`.
 ///
 /// # Errors
-/// `53200` for rows of more bytes than are wanted, or than the node's account has.
+/// `53200` if the rows exceed the limit in `wanted` or the node's memory budget.
 pub(super) fn fetch(
     view: &View,
     keys: &[Vec<u8>],
@@ -95,7 +95,7 @@ pub(super) fn fetch(
     Ok(found)
 }
 
-/// Rows of a result, for this node's own gateway or as they travel.
+/// Packages result rows: unchanged for a local gateway, encoded for a remote one.
 pub(super) fn rows_for(is_local: bool, batch: Batch) -> Vec<Rows> {
     if batch.is_empty() {
         return Vec::new();
@@ -103,7 +103,7 @@ pub(super) fn rows_for(is_local: bool, batch: Batch) -> Vec<Rows> {
     if is_local { vec![Rows::Local(batch)] } else { encode_rows(&batch) }
 }
 
-/// In parts.
+/// Encodes a batch in parts of about `PART_BYTES`.
 fn encode_rows(batch: &Batch) -> Vec<Rows> {
     let rows: Vec<usize> = batch.selection().iter().collect();
     let encoded = |rows: &[usize]| {
@@ -152,7 +152,7 @@ fn bounds(span: &RowSpan) -> (Vec<u8>, Vec<u8>) {
     }
 }
 
-/// What a read of system rows touches: from the first span's start to the last one's end.
+/// One span that covers all of `spans`.
 pub(super) fn reads(spans: &[RowSpan]) -> Reads {
     let bounds: Vec<(Vec<u8>, Vec<u8>)> = spans.iter().map(bounds).collect();
     let start = bounds.iter().map(|(start, _)| start.clone()).min().unwrap_or_default();
@@ -160,15 +160,15 @@ pub(super) fn reads(spans: &[RowSpan]) -> Reads {
     Reads::Span(start, end)
 }
 
-/// The keys of rows of one relation.
+/// The keys of the puts that write to relation `of`.
 pub(super) fn keys_of(puts: &[RowPut], of: RelationId) -> impl Iterator<Item = &[u8]> {
     puts.iter().filter(move |put| relation(put.relation) == of).map(|put| &*put.key)
 }
 
-/// Refuses a row of the catalog that no replica could apply: what every node decodes must decode.
+/// Rejects malformed catalog rows before they are proposed, because no replica could apply them.
 ///
 /// # Errors
-/// `22023` for a descriptor or schema key that does not read, or stands under another's key.
+/// `22023` for a descriptor or schema key that does not decode, or whose key is another object's.
 pub(super) fn check(puts: &[RowPut]) -> Result<()> {
     for put in puts {
         let (relation, Some(value)) = (relation(put.relation), &put.value) else { continue };
@@ -187,7 +187,7 @@ pub(super) fn check(puts: &[RowPut]) -> Result<()> {
     Ok(())
 }
 
-/// The whole keys of rows to be written.
+/// The full keys of the rows to write.
 pub(super) fn keys(puts: &[RowPut]) -> Vec<Vec<u8>> {
     puts.iter().map(|put| relation(put.relation).key(&put.key)).collect()
 }
@@ -208,7 +208,7 @@ impl GroupLeader {
         }
     }
 
-    /// Compares versions with those that the writer saw, then writes.
+    /// Checks the precondition of each system row, then writes the rows.
     pub(super) fn rows_checked(
         &mut self,
         context: &mut Context<'_>,
@@ -247,7 +247,7 @@ impl GroupLeader {
                 (relation(put.relation).key(&put.key), Own { row, seen: version(found.as_ref()) })
             };
             answer.kept = written.map(kept).collect();
-            // What it saw may have been a deposed leader's.
+            // Confirm leadership: a deposed leader may have read stale rows.
             self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
         } else {
             let put = |(put, _): (&RowPut, _)| {
@@ -264,7 +264,7 @@ fn version(found: Option<&StoredRow>) -> Timestamp {
     found.map_or(Timestamp::MIN, |row| row.version)
 }
 
-/// Why a row cannot be written over what stands there, if so.
+/// The error for a put whose precondition does not hold, if any.
 fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Error> {
     match &put.expected {
         Expected::Anything => None,

@@ -1,4 +1,4 @@
-//! What all groups of a node share: storage, the applied catalog, memory, plans by hash.
+//! State common to all groups of a node: storage, the applied catalog, memory and the plan cache.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, NodeId, Result, SeededRandom, sqlstate};
@@ -17,19 +17,19 @@ use crate::cache::{Bounds, Cache};
 use crate::catalog::Catalog;
 use crate::commit::Records;
 
-/// The largest plan that is kept, as a tree, in bytes. In memory a plan takes several times as much,
-/// and statements of many rows are seldom sent twice.
+/// The size limit of a cached plan's encoded tree, in bytes. A decoded plan takes several times as
+/// much, and statements with many rows are seldom sent twice.
 pub const PLAN_BYTES_MAX: usize = 64 << 10;
-/// Plans of peers that are kept by hash.
+/// Limits of the cache of plans received from peers.
 const PLANS: Bounds = Bounds { count: 4_096, bytes: 8 << 20, largest: PLAN_BYTES_MAX };
 
-/// What all groups of a node share.
+/// State common to all groups of a node.
 pub struct Shared {
     node: NodeId,
     pub(super) engine: Arc<Engine>,
-    /// Up to where versions may be collected.
+    /// The garbage collection horizon of row versions.
     pub horizon: Arc<Horizon>,
-    /// What has committed of late.
+    /// Recently committed transactions.
     pub commits: Arc<Commits>,
     /// The prepared parts and outcomes of commits across groups.
     pub records: Records,
@@ -38,26 +38,26 @@ pub struct Shared {
     /// How many deadlocks across groups were broken here.
     pub deadlocks: u64,
     pub(super) catalog: Catalog,
-    /// What one query may take.
+    /// Memory limits and accounting for queries.
     pub memory: QueryMemory,
     plans: Cache<u128, Arc<Planned>>,
     next_request: RequestId,
-    /// What volatile functions draw from.
+    /// The source of randomness for volatile functions.
     pub random: SeededRandom,
-    /// How many statements were begun again.
+    /// The number of statement restarts.
     pub repeats: u64,
-    /// Whether a write waits until the clock may issue a stamp.
+    /// Whether a write is waiting for the clock to issue a timestamp.
     pub awaits_stamps: bool,
-    /// Values that are set aside.
+    /// Reserved sequence values.
     pub(super) sequences: Sequences,
-    /// How much a transaction writes before it has intents, in bytes.
+    /// The size in bytes beyond which a transaction's writes are stored as intents.
     pub intents_from_bytes: usize,
-    /// What EXPLAIN ANALYZE tells times by.
+    /// The clock for the timings of EXPLAIN ANALYZE.
     pub clock: Option<Arc<dyn Clock>>,
 }
 
 impl Shared {
-    /// Of a node.
+    /// Creates the shared state of a node.
     pub fn new(
         node: NodeId,
         engine: Arc<Engine>,
@@ -110,7 +110,7 @@ impl Shared {
         own: &Overlay,
     ) -> bool {
         let database = query.eval.format.names.database();
-        // What was bound here was bound to what is applied here.
+        // A local plan was bound to this node's catalog, so only a remote one can be ahead.
         matches!(query.call, Call::Remote { .. })
             && catalog_version > self.catalog.snapshot().version()
             && self.planned(&query.call, own, database).is_err_and(|error| is_stale_schema(&error))
@@ -154,20 +154,21 @@ impl Shared {
     }
 }
 
-/// Whether the tables of a plan are those that this node has applied.
+/// Whether a plan's table descriptors match those of the catalog snapshot.
 fn is_current(planned: &Planned, snapshot: &CatalogSnapshot) -> bool {
     planned.tables.iter().all(|table| snapshot.holds(table))
 }
 
-/// The descriptors changed under a bound statement: it is bound again, and nobody sees this.
+/// The internal error for descriptors that changed after a statement was bound. The gateway binds
+/// the statement again, so the client does not see it.
 pub fn stale_schema() -> Error {
     Error::new(sqlstate::SERIALIZATION_FAILURE, STALE_SCHEMA)
 }
 
-/// Whether an error says that descriptors changed under a bound statement, here or at a peer.
+/// Whether an error, raised here or at a peer, is `stale_schema`.
 pub fn is_stale_schema(error: &Error) -> bool {
     error.sqlstate == sqlstate::SERIALIZATION_FAILURE && error.message == STALE_SCHEMA
 }
 
-/// The message by which a gateway knows it.
+/// The message by which a gateway recognises `stale_schema`.
 const STALE_SCHEMA: &str = "the schema changed while the statement was prepared";

@@ -1,4 +1,4 @@
-//! A fragment's view of a group's rows: one snapshot, keys without their table.
+//! The executor's view of a group's rows: one snapshot, with keys stripped of their table prefix.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result, Timestamp};
@@ -18,12 +18,12 @@ pub fn relation_of(table: &Table) -> RelationId {
     RelationId { set: table.colocation, number: table.storage_id }
 }
 
-/// The whole key of a row or index entry, in the set that holds it.
+/// The full key of a row or index entry, prefixed by its set and relation.
 pub fn whole_key_of(table: &Table, key: &[u8]) -> Vec<u8> {
     RelationId { set: table.set_of(key), number: table.storage_id }.key(key)
 }
 
-/// The whole key of a row that is to be written.
+/// The full key of a row to write.
 pub fn whole_key(write: &RowWrite) -> Vec<u8> {
     whole_key_of(&write.table, &write.key)
 }
@@ -33,7 +33,7 @@ pub struct GroupStorage {
     set: u32,
     view: View,
     taken: TakenRows,
-    /// The timestamps of what the transaction has written that is not in the view's overlay; they ascend.
+    /// The timestamps of the transaction's intents, ascending. These writes are not in the view's overlay.
     intents: Arc<[u64]>,
     /// See `Storage::newest`.
     newest: Option<Box<Self>>,
@@ -47,12 +47,12 @@ pub struct GroupStorage {
     earlier: Option<(View, AtomicBool)>,
 }
 
-/// Rows that others have locked, by their whole keys, each with the lowest mode that has to wait for them.
+/// Rows locked by other transactions, by full key, each with the weakest mode that conflicts.
 pub type TakenRows = Map<Vec<u8>, Mode>;
 
 impl GroupStorage {
-    /// Rows as `view` sees them, some of them taken, for a transaction with these intents; and as they are now, if
-    /// that is another view.
+    /// Creates the storage of a statement that reads `view`. `taken` lists rows locked by others, `intents`
+    /// the transaction's own intents, and `newest` is the latest state if `view` is older.
     pub fn over(
         set: u32,
         (view, newest): (View, Option<View>),
@@ -86,17 +86,17 @@ impl GroupStorage {
         self.newest.as_deref().is_some_and(Self::has_returned_newer_row)
     }
 
-    /// The same, asked of the newest rows.
+    /// Whether this view of the newest rows has returned a row that the snapshot does not see.
     pub fn has_returned_newer_row(&self) -> bool {
         self.beside.as_ref().is_some_and(|(_, has_met)| has_met.load(Ordering::Relaxed))
     }
 
-    /// Takes the newest rows out.
+    /// Removes and returns the view of the newest rows.
     pub fn take_newest(&mut self) -> Option<Self> {
         self.newest.take().map(|newest| *newest)
     }
 
-    /// Whether the view has rows of this version.
+    /// Whether this version is visible in the view.
     pub fn sees(&self, version: Timestamp) -> bool {
         version == OWN || self.view.stored().sight().sees(version.0)
     }
@@ -202,7 +202,7 @@ impl Storage for GroupStorage {
         let (from, to) = whole_span(self.relation(table), span);
         let prefix = self.relation(table).key(&[]).len();
         let keys = self.view.stored().keys_between((&from, &to), pieces)?;
-        // One that is only the beginning of a relation is no row's.
+        // Skip keys shorter than the relation's prefix: they belong to no row.
         Ok(keys.iter().filter_map(|key| Some(key.get(prefix..)?.to_vec())).collect())
     }
 
@@ -227,7 +227,7 @@ impl Storage for GroupStorage {
 
 struct Scan {
     rows: ViewIter,
-    /// How long the part of a key is that names the table.
+    /// The length of the table prefix of each key.
     prefix: usize,
 }
 

@@ -1,13 +1,13 @@
-//! What requests must put up with: leadership that comes and goes, gateways that want no more.
+//! Handling of leader changes, cancellation and lost gateways.
 //!
-//! A leader reads its own newest state only once all entries of former leaders are applied here: a
-//! barrier of its own tells when, and writes wait for it. What only a leader can go on with is sent
-//! away when leadership goes; what is in flight keeps its latches until its end is known.
+//! A new leader's state is current only once all entries of former leaders are applied. Its first
+//! barrier signals that moment, and writes wait for it. When leadership is lost, requests that need a
+//! leader return to their gateways; proposals in flight keep their latches until their outcome is
+//! known.
 //!
-//! A gateway's name for what it sent is good for one link. When the link goes, the gateway settles its
-//! flows by itself, and one that starts anew gives the names out again. So whatever came over a link is
-//! answered over that link or not at all: an answer that was late would end another statement, and a
-//! write would be told the fate of a different one.
+//! A flow id is valid for one link only. When the link closes, the gateway settles its flows by itself,
+//! and a restarted gateway reuses the ids. A request is therefore answered over its own link or not at
+//! all: a late reply could end another statement, or report the outcome of a different write.
 
 use phantom_base::{Error, NodeId, Set, Term, sqlstate};
 
@@ -16,15 +16,15 @@ use super::work::Origin;
 use super::{Context, Effect, GroupLeader, READY, RequestId};
 
 impl GroupLeader {
-    /// Whether what a write saw under its latches may still be believed.
+    /// Whether a write took its latches in the current term, so that the rows it read are still valid.
     pub(super) fn is_in_its_term(&mut self, request: RequestId) -> bool {
         let latched_in = self.get(request).latched_in;
         assert!(latched_in.is_some(), "a write looks under its latches");
         self.term == latched_in
     }
 
-    /// Sends a write away that was at a worker while leadership went, and perhaps came back. Nothing
-    /// was done: its gateway sends it again.
+    /// Returns a write to its gateway for a retry, because leadership was lost (and perhaps regained)
+    /// while it ran. The write had no effect.
     pub(super) fn outlived(&mut self, context: &mut Context<'_>, request: RequestId) {
         phantom_base::mark!("a_write_outlived_its_leadership");
         self.send_away(context, request);
@@ -38,8 +38,8 @@ impl GroupLeader {
         context.effects.push_back(Effect::Barrier(self.group, READY));
     }
 
-    /// Sends away what only a leader can go on with. Proposals and barriers in flight get answers
-    /// of their own; a scan that runs has its snapshot.
+    /// Handles the loss of leadership by returning waiting requests to their gateways. Proposals and
+    /// barriers in flight get their own inputs later, and a running scan keeps its snapshot.
     pub(super) fn lost(&mut self, context: &mut Context<'_>) {
         self.term = None;
         self.is_ready = false;
@@ -113,16 +113,16 @@ impl GroupLeader {
         let active = self.get(request);
         active.cancel();
         match active.stage {
-            // It is looked at when they come back.
+            // The cancellation is noticed when the worker or the proposal returns.
             Stage::Working | Stage::Writing(..) | Stage::Proposed(..) => {}
-            // Others may have them already.
+            // The locks are released already, and others may hold them.
             Stage::Confirm(_) if active.job.leaves_locks() => {}
             _ => self.fail(context, request, cancelled()),
         }
     }
 }
 
-/// The error of a statement that its client, or its time, has ended.
+/// The error of a statement that was cancelled by its client or by a timeout.
 pub fn cancelled() -> Error {
     Error::new(sqlstate::QUERY_CANCELED, "canceling statement due to user request")
 }

@@ -1,9 +1,9 @@
-//! The end of statements that a client, or the time that it gave them, wants ended.
+//! Cancellation of statements, by a client's request or by a timeout.
 //!
-//! A read ends at once: nobody will miss what it does not find. What changes something may be past the
-//! point of no return, and only the leader knows. It is asked, and its answer is the statement's: the error
-//! that the client expects where nothing was done, else what has happened. If it does not tell within two
-//! seconds, since a disk hangs or it is gone, it is waited for no longer: the outcome is unknown (40003).
+//! A read ends at once, because it has no effects. A write may be past the point of no return, which only
+//! its leader knows. The leader is asked to cancel, and its reply decides the result: the cancellation
+//! error if nothing was done, otherwise the real outcome. If no reply comes within two seconds, as when a
+//! disk hangs or the leader is gone, the outcome is reported as unknown (40003).
 
 use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_wire::pg::Identity;
@@ -12,14 +12,14 @@ use super::state::Running;
 use super::{Below, SLOT_BITS, SessionId, Sessions};
 use crate::gateway::{Input, Owner};
 
-/// How long is waited for what has become of a change that was asked to end.
+/// How long a cancelled write waits for its leader to report the outcome.
 const TOLD_NS: Nanos = 2_000_000_000;
 
 impl Sessions {
     /// Ends the running statement with an error; a FATAL one ends the session.
     pub fn cancel(&mut self, below: &mut Below<'_>, id: SessionId, error: Error) {
         let Some(session) = self.live.get_mut(&id) else { return };
-        // Who asks again waits no longer for it.
+        // A repeated cancel request does not extend the wait.
         let is_asked = session.running.as_ref().is_some_and(|running| running.cancelled.is_some());
         if error.severity != Severity::Fatal
             && let Some(running) = session.running.as_mut()
@@ -28,12 +28,12 @@ impl Sessions {
             && (below.gateway.is_write_at_leader(owner) || below.commits.has_client(owner))
         {
             below.tell(Input::AskToCancel(owner));
-            // It may be too late: how it ends is told as what it was.
+            // It may be too late to cancel, so the leader's reply decides the result.
             running.cancelled.get_or_insert(error);
             self.wait_to_be_told(id, below.now, is_asked);
             return;
         }
-        // What is committed is told as that.
+        // A schema change that has committed is reported as committed.
         if error.severity != Severity::Fatal && self.tell_of_commit(below, id) {
             return;
         }
@@ -66,7 +66,7 @@ impl Sessions {
         true
     }
 
-    /// Ends the statement of a session that may be another node's: its pid says so.
+    /// Cancels a session's statement, or forwards the request to the node that the pid names.
     pub(super) fn cancel_anywhere(&mut self, below: &mut Below<'_>, session: Identity) {
         let node = session.pid >> SLOT_BITS;
         if node == self.node {
@@ -76,12 +76,12 @@ impl Sessions {
         }
     }
 
-    /// What clients want to be cancelled on other nodes: which, and whose statement.
+    /// Takes the cancel requests to forward, each with its target node.
     pub fn take_cancels(&mut self) -> Vec<(u32, Identity)> {
         std::mem::take(&mut self.cancels)
     }
 
-    /// Waits for what has become of a change, but not for ever.
+    /// Sets the deadline for the outcome of a cancelled write, unless the session `waits` already.
     fn wait_to_be_told(&mut self, id: SessionId, now: Nanos, waits: bool) {
         if waits {
             return;
@@ -94,7 +94,7 @@ impl Sessions {
         self.deadlines.insert((now + TOLD_NS, id));
     }
 
-    /// Nobody has told what has become of a change that was asked to end.
+    /// Fails a cancelled write with 40003, because its outcome was not reported in time.
     fn was_not_told(&mut self, below: &mut Below<'_>, id: SessionId, why: &Error) {
         phantom_base::mark!("a_cancelled_write_was_not_told");
         let message = format!("{}, and what has become of it is unknown", why.message);
@@ -105,15 +105,15 @@ impl Sessions {
         self.advance(below, id);
     }
 
-    /// When the next statement has used up its time, or slow ones are to be told of.
+    /// The earliest time at which a timeout expires, a sleep ends or the slow statement log is due.
     pub fn next_deadline(&self) -> Option<Nanos> {
         let deadline = self.deadlines.first().map(|(deadline, _)| *deadline);
         let wakes = self.wakes.first().map(|(at, _)| *at);
         deadline.into_iter().chain(wakes).chain(self.slow.wakes_at()).min()
     }
 
-    /// Sets a timeout going for a session whose client was told that it may go on: that of a transaction
-    /// block, or that between transactions.
+    /// Starts the idle timeout of a session that waits for its client: the idle-in-transaction timeout
+    /// inside a transaction block, the idle session timeout between transactions.
     pub(super) fn watch_idleness(&mut self, now: Nanos, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let (pg, settings) = (&session.pg, session.pg.settings());
@@ -173,7 +173,8 @@ impl Sessions {
 }
 
 impl Running {
-    /// What a client is told of a failure: the reason of a cancellation, if it was in time.
+    /// The error to report for a failure. If a cancellation took effect, its reason replaces the generic
+    /// error.
     pub(super) fn failure(&mut self, error: Error) -> Error {
         match self.cancelled.take() {
             Some(why) if error.sqlstate == sqlstate::QUERY_CANCELED => why,

@@ -1,4 +1,4 @@
-//! What connections ask of their sessions: bytes in and out, events, their beginning and their end.
+//! The interface between connections and their sessions: opening, input, output, events and closing.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
@@ -11,8 +11,7 @@ use super::state::Session;
 use super::{Below, Door, SLOT_BITS, SessionEvent, SessionId, SessionOut, Sessions};
 
 impl Sessions {
-    /// A new session behind a door, for a client that comes from there. `secret` proves a cancel
-    /// request.
+    /// Opens a session for a client at address `from`. `secret` authenticates cancel requests.
     ///
     /// # Errors
     /// `53300` beyond the limit.
@@ -26,9 +25,9 @@ impl Sessions {
         Ok(self.add(|pid| Session::new(door, from, Identity { pid, secret })))
     }
 
-    /// Adds a session, which is made with the pid that it gets.
+    /// Allocates an id and a pid, and adds the session that `new` creates with that pid.
     pub(super) fn add(&mut self, new: impl FnOnce(u32) -> Session) -> SessionId {
-        // Slots come round again; a session that has been there all the while keeps its pid.
+        // Slots wrap around, so skip pids that long-lived sessions still use.
         while self.by_pid.contains_key(&self.pid(self.next)) {
             self.next += 1;
         }
@@ -48,14 +47,14 @@ impl Sessions {
         self.node << SLOT_BITS | slot
     }
 
-    /// Says whom the client may be that begins a session.
+    /// Sets the rules under which a session's client is authenticated.
     pub fn admit(&mut self, id: SessionId, admission: Admission) {
         if let Some(session) = self.live.get_mut(&id) {
             session.pg.admit(admission);
         }
     }
 
-    /// Takes bytes of a client and works through them.
+    /// Processes bytes from a client. Returns how many were consumed.
     pub fn feed(&mut self, below: &mut Below<'_>, id: SessionId, bytes: &[u8]) -> usize {
         let Some(session) = self.live.get_mut(&id) else { return bytes.len() };
         if let Some(end) = session.idle_until.take() {
@@ -69,7 +68,7 @@ impl Sessions {
         taken
     }
 
-    /// Bytes for a client.
+    /// Takes up to `max` bytes of output for the client.
     pub fn take_out(&mut self, id: SessionId, max: usize) -> Option<SessionOut> {
         let session = self.live.get_mut(&id)?;
         let bytes = session.pg.take_out(max)?;
@@ -77,7 +76,7 @@ impl Sessions {
         Some(SessionOut { bytes, goes_on })
     }
 
-    /// There is room again for a session that had stopped for it.
+    /// Resumes a session that had paused because its output buffer was full.
     pub fn go_on(&mut self, below: &mut Below<'_>, id: SessionId) {
         self.advance(below, id);
     }
@@ -87,24 +86,25 @@ impl Sessions {
         self.live.get(&id).is_none_or(|session| session.closing)
     }
 
-    /// Whether a session's client has not proved yet who it is.
+    /// Whether a session's client has yet to authenticate.
     pub fn is_starting(&self, id: SessionId) -> bool {
         self.live.get(&id).is_some_and(|session| session.pg.is_starting())
     }
 
-    /// What a session wants decided.
+    /// Takes a session's pending event for the control plane.
     pub fn next_event(&mut self, id: SessionId) -> Option<SessionEvent> {
         self.live.get_mut(&id)?.event.take()
     }
 
-    /// Sessions that have something for their connection, of those that went on since the last time.
+    /// Takes the sessions that have advanced since the last call and need their connection's
+    /// attention.
     pub fn take_notified(&mut self) -> Vec<SessionId> {
         let mut moved = std::mem::take(&mut self.notify);
         moved.retain(|id| self.live.get(id).is_some_and(|session| session.has_news()));
         moved.into_iter().collect()
     }
 
-    /// Forgets a session and what it runs.
+    /// Closes a session: stops its statement, rolls back its transaction and releases its locks.
     pub fn close(&mut self, below: &mut Below<'_>, id: SessionId) {
         if let Some(session) = self.live.get_mut(&id) {
             session.timing.fail(sqlstate::CONNECTION_FAILURE);

@@ -1,21 +1,19 @@
-//! Sessions of this node: what drives the sans-IO sessions behind its doors.
+//! The client sessions of this node: the driver of the sans-IO protocol sessions behind its listeners.
 //!
-//! A session asks for one thing at a time. Texts are parsed and bound on the parse pool, unless the
-//! plan cache has them; statements by key become flows at once; what needs a planner or the catalog
-//! is an event for the control plane, which answers with `resume`. Everything here happens on the
-//! node's thread, in the turns of `Sessions::turn`. A session knows protocols and its gateway; of groups
-//! it knows only their names.
+//! A session makes one request at a time. SQL text is parsed and bound on the parse pool, unless the
+//! plan cache has it. Statements by key go to the gateway at once. Planning decisions and schema changes
+//! become events for the control plane, whose answer resumes the session. All of this runs on the node's
+//! thread, in `Sessions::turn`. A session knows its protocol and the gateway; it knows groups only by
+//! id.
 //!
 //! ```text
-//! state   one session and its statement     plans   texts to statements; the plan cache
-//! run     statements that run               texts   what the parse pool does with a text
-//! cancel  their end before their end        asked   what the control plane is asked and answers:
-//! slow    how long they take, and what              where queries go, what becomes of tables
-//!         is told of it                     connection  bytes, events, beginning and end
-//! transaction  what is written and not committed yet       sequences  what setval says
-//! errands  what a session does before a statement runs, and what it shows of itself
-//! roles   who may begin a session, and what it may do
-//! temporary  where temporary tables are, and until when    own  statements of the control plane
+//! state        one session and its statement    plans      the plan cache
+//! connection   input, output, open and close    texts      parsing and binding on the parse pool
+//! run          execution of statements          asked      requests to the control plane
+//! cancel       cancellation and timeouts        slow       statement timing, the slow statement log
+//! transaction  uncommitted writes, COMMIT       sequences  `setval`
+//! roles        logins and privileges            temporary  the schemas of temporary tables
+//! own          the control plane's statements   errands    internal requests before a statement runs
 //! ```
 
 mod asked;
@@ -53,24 +51,24 @@ use plans::PlanCache;
 use slow::{Slow, Wait};
 use state::{Again, Session};
 
-/// Bits of a pid that name the session; the rest names the node.
+/// The low bits of a pid, which identify the session. The rest identifies the node.
 const SLOT_BITS: u32 = 21;
-/// Sessions that can be told apart by their pids.
+/// The number of distinct pids on one node.
 const SLOTS: usize = 1 << SLOT_BITS;
-/// Versions of catalogs that only their transaction sees begin here.
+/// The first version number of catalogs that are private to a transaction.
 const OWN_CATALOGS: u64 = 1 << 63;
-/// Steps of one session in one turn: others want theirs.
+/// The limit on one session's steps in one turn, for fairness.
 const STEPS_A_TURN: u32 = 256;
 
 /// A session's number on this node.
 pub type SessionId = u64;
 
-/// What a client comes in by: the protocol that its session speaks.
+/// The protocol of the listener that a client connected to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Door {
-    /// PostgreSQL's.
+    /// The PostgreSQL protocol.
     Pg,
-    /// The same for readers: sessions begin read only, and read this node's replicas.
+    /// The PostgreSQL protocol for readers: sessions start read-only and read this node's replicas.
     PgRead,
 }
 
@@ -80,15 +78,15 @@ pub use plans::CatalogWait;
 pub use roles::logins::Logins;
 pub use state::SessionOut;
 
-/// What the sessions stand on.
+/// The parts of the node that sessions use during a turn.
 pub struct Below<'a> {
-    /// Work given out.
+    /// Sends requests to group leaders.
     pub gateway: &'a mut Gateway,
-    /// Work that spans groups.
+    /// Runs jobs that span groups.
     pub spans: &'a mut Spans,
     /// Commits across groups.
     pub commits: &'a mut Commits,
-    /// Who leads what.
+    /// This node's view of the cluster.
     pub leaders: &'a dyn Leaders,
     /// Monotonic time.
     pub now: Nanos,
@@ -97,7 +95,7 @@ pub struct Below<'a> {
 }
 
 impl Below<'_> {
-    /// Says something to the gateway.
+    /// Passes an input to the gateway.
     fn tell(&mut self, input: gateway::Input) {
         let context = gateway::Context { leaders: self.leaders, now: self.now };
         // The statement may be a job that spans groups instead of a flow.
@@ -121,54 +119,54 @@ pub struct Sessions {
     cache: PlanCache,
     routes: Routes,
     live: NumberIndex<Box<Session>>,
-    /// Sessions by what clients know them by.
+    /// Session ids by pid.
     by_pid: Map<u32, SessionId>,
     next: SessionId,
     next_event: u64,
     next_statement: u64,
     ready: Set<SessionId>,
-    /// Sessions that have gone on, and may have something for their connection.
+    /// Sessions that have advanced, and may have output or events for their connection.
     notify: Set<SessionId>,
     deadlines: Set<(Nanos, SessionId)>,
-    /// When sessions have waited as long as they were told to.
+    /// The times at which sleeping sessions wake.
     wakes: Set<(Nanos, SessionId)>,
-    /// Sessions to be signalled, by their pids, and whether that ends them.
+    /// Pending signals: the target's pid, and whether to terminate rather than cancel.
     signals: Vec<(u32, bool)>,
-    /// The same on other nodes.
+    /// Pending signals for other nodes: node, pid, and whether to terminate.
     far_signals: Vec<(u32, u32, bool)>,
-    /// How large things are.
+    /// The source of relation sizes.
     sizes: Arc<dyn Sizes>,
-    /// When the node began, in microseconds since 2000-01-01 UTC.
+    /// The node's start time, in microseconds since 2000-01-01 UTC.
     started: Option<i64>,
     statements: u64,
     slow: Slow,
-    /// What EXPLAIN ANALYZE tells times by.
+    /// The clock for the timings of EXPLAIN ANALYZE.
     clock: Option<Arc<dyn Clock>>,
-    /// What clients want to be cancelled on other nodes.
+    /// Cancel requests to forward to other nodes.
     cancels: Vec<(u32, Identity)>,
     /// Sessions that wait for a barrier on the catalog's group.
     catalog_waits: Vec<CatalogWait>,
-    /// The version of the last catalog that was made for a transaction; none is applied that has it.
+    /// The last version given to a transaction's private catalog. No applied catalog has such a version.
     own_catalogs: u64,
-    /// What volatile functions draw from.
+    /// The source of randomness for volatile functions.
     random: SeededRandom,
     logins: Logins,
-    /// Those that run a statement of the control plane.
+    /// Sessions that run a statement for the control plane.
     own: Map<SessionId, own::Own>,
-    /// The count of the node's starts.
+    /// The node's incarnation: the count of its starts.
     life: u32,
-    /// A session has ended that may have left temporary tables.
+    /// Whether a session has ended that may have left an orphaned temporary schema.
     has_left: bool,
-    /// Whether the node is another than the primary.
+    /// Whether this node is a standby rather than the primary.
     is_standby: bool,
     profile: Arc<Profile>,
-    /// What sessions have done that have ended, by their databases.
+    /// Usage counters of closed sessions, by database.
     usage: Map<u32, Usage>,
     tally: Tally,
 }
 
 impl Sessions {
-    /// No sessions yet.
+    /// Creates an empty set of sessions that admits at most `limit`.
     pub fn new(node: u32, limit: usize, catalog: Catalog, runtime: Arc<Runtime>) -> Self {
         let (prepared, local) = (runtime.mailbox(), runtime.mailbox());
         Self {
@@ -211,32 +209,32 @@ impl Sessions {
         }
     }
 
-    /// Says whether the node is another than the primary.
+    /// Sets whether this node is a standby rather than the primary.
     pub fn stand_by(&mut self, is_standby: bool) {
         self.is_standby = is_standby;
     }
 
-    /// Takes what the control plane says of the node.
+    /// Sets the node's profile, as supplied by the control plane.
     pub fn describe(&mut self, profile: Arc<Profile>) {
         self.profile = profile;
     }
 
-    /// Lets volatile functions draw from here.
+    /// Sets the source of randomness for volatile functions.
     pub fn draw_from(&mut self, random: SeededRandom) {
         self.random = random;
     }
 
-    /// Tells of statements from now on that take so long; of none for 0.
+    /// Sets the threshold of the slow statement log; 0 disables it.
     pub fn tell_of_slow(&mut self, limit_ns: Nanos) {
         self.slow = Slow::new(limit_ns);
     }
 
-    /// Has queries that tell how they ran do so by this clock.
+    /// Sets the clock for the timings of EXPLAIN ANALYZE.
     pub fn tell_times_by(&mut self, clock: Arc<dyn Clock>) {
         self.clock = Some(clock);
     }
 
-    /// What is told of slow statements, as CBOR.
+    /// Takes the pending events of the slow statement log, as CBOR.
     pub fn take_slow(&mut self) -> Vec<Vec<u8>> {
         self.slow.take_events()
     }
@@ -246,13 +244,13 @@ impl Sessions {
         (self.live.len() - self.own.len(), self.statements, self.slow.count())
     }
 
-    /// What they have come to.
+    /// The sessions' counters, for metrics.
     pub fn tally(&self) -> &Tally {
         &self.tally
     }
 
-    /// One turn: what flows, the parse pool and timers have; then every session that can go on.
-    /// Returns whether anything moved.
+    /// Runs one turn: handles signals, workers' results and timers, then advances every ready session.
+    /// Returns whether any progress was made.
     pub fn turn(&mut self, below: &mut Below<'_>) -> bool {
         self.started.get_or_insert(below.wall_us);
         let mut moved = self.heed_signals(below);
@@ -273,12 +271,12 @@ impl Sessions {
         moved
     }
 
-    /// Whether a session can go on in the next turn.
+    /// Whether the next turn has work to do.
     pub fn has_ready(&self) -> bool {
         !(self.ready.is_empty() && self.catalog_waits.is_empty() && self.signals.is_empty())
     }
 
-    /// Steps a session as far as it goes.
+    /// Steps a session until it must wait, or has used up its turn.
     fn advance(&mut self, below: &mut Below<'_>, id: SessionId) {
         for _ in 0..STEPS_A_TURN {
             let catalog_version = self.catalog_version(id);
@@ -385,12 +383,12 @@ impl Sessions {
         session.timing.wait(now, Some(Wait::Text));
     }
 
-    /// Gives up what a session runs.
+    /// Abandons a session's current statement.
     fn stop(&mut self, below: &mut Below<'_>, id: SessionId) {
         self.finish_timing(below, id);
         let Some(session) = self.live.get_mut(&id) else { return };
         session.again = None;
-        // What the parse pool or the catalog still have for it is of a request that is gone.
+        // Results still to come from the parse pool or a catalog wait belong to the abandoned request.
         session.preparing += 1;
         session.given_up.store(true, Ordering::Relaxed);
         session.asked = None;
@@ -410,7 +408,7 @@ impl Sessions {
         }
     }
 
-    /// Leaves an event for the control plane.
+    /// Queues an event for the control plane.
     fn ask(&mut self, id: SessionId, kind: &'static str, body: Vec<u8>) {
         let event = SessionEvent { id: self.next_event, kind, body };
         self.next_event += 1;

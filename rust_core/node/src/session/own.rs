@@ -1,7 +1,7 @@
-//! Statements that the control plane wants run: each in a session of its own, without a connection.
+//! Statements that run on behalf of the control plane, each in its own session without a connection.
 //!
-//! It runs as the first role, is shown to nobody, and ends with its statement. What it says is read here as a client
-//! would read it.
+//! Such a session runs as the bootstrap superuser, does not count as a client session, and ends with its
+//! statement. Its output is parsed here as a client would parse it.
 
 use phantom_base::{Error, SqlState, sqlstate};
 use phantom_sql::catalog::POSTGRES;
@@ -11,9 +11,9 @@ use super::state::Session;
 use super::{Below, Door, SessionEvent, SessionId, Sessions};
 use crate::control;
 
-/// How long a statement may take: who waits for others for ever would keep its locks, and whoever asked for it.
+/// The statement timeout. An endless wait would hold the statement's locks and block its caller.
 const TIMEOUT: &str = "10s";
-/// How much of its answer is taken at once, in bytes.
+/// The number of output bytes taken at once.
 const TAKE_BYTES: usize = 64 << 10;
 
 /// A statement of the control plane.
@@ -23,19 +23,19 @@ pub(super) struct Own {
     said: Vec<u8>,
 }
 
-/// What own sessions have for the control plane.
+/// The output of internal sessions for the control plane.
 #[derive(Debug, Default)]
 pub struct OwnNews {
-    /// What they want decided.
+    /// Events that need a decision.
     pub asked: Vec<(SessionId, SessionEvent)>,
-    /// Their ends: tokens and CBOR.
+    /// The results of finished statements: the token and the outcome as CBOR.
     pub ended: Vec<(u64, Vec<u8>)>,
-    /// Whether one of them has gone on, so that others may have work.
+    /// Whether any session has advanced, which may have created other work.
     pub has_moved: bool,
 }
 
 impl Sessions {
-    /// Runs a statement of the control plane, which hears of its end by the token.
+    /// Starts a statement for the control plane. Its result is reported under `token`.
     pub fn run_own(&mut self, below: &mut Below<'_>, token: u64, text: &str) {
         let id = self.add(|pid| Session::new(Door::Pg, "", Identity { pid, secret: 0 }));
         let role = self.snapshot().role_by_oid(POSTGRES).map(|role| role.name.clone());
@@ -47,7 +47,7 @@ impl Sessions {
         self.advance(below, id);
     }
 
-    /// Takes what own sessions have, and closes those that are through.
+    /// Collects the events and results of internal sessions, and closes those that have finished.
     pub fn take_own_news(&mut self, below: &mut Below<'_>) -> OwnNews {
         let mut news = OwnNews::default();
         let ids: Vec<SessionId> = self.own.keys().copied().collect();
@@ -77,7 +77,7 @@ impl Sessions {
     }
 }
 
-/// How a statement has ended, by the messages of its session; `None` while it has not.
+/// Parses a statement's outcome from its session's output. Returns `None` if it has not finished.
 fn end_of(said: &[u8], is_closing: bool) -> Option<Result<(), Error>> {
     let (mut rest, mut end) = (said, Ok(()));
     while let Some((head, after)) = rest.split_first_chunk::<5>() {
@@ -94,7 +94,7 @@ fn end_of(said: &[u8], is_closing: bool) -> Option<Result<(), Error>> {
     is_closing.then(|| end.and(Err(Error::internal("a session of the node has ended"))))
 }
 
-/// The error of an ErrorResponse: fields with a letter each.
+/// Parses the body of an `ErrorResponse`, whose fields are each tagged with a letter.
 fn error_of(body: &[u8]) -> Error {
     let field = |letter: u8| {
         let mut fields = body.split(|byte| *byte == 0);

@@ -1,12 +1,12 @@
-//! Texts to statements: the plan cache, and the parse pool behind it.
+//! Preparation of statements: the plan cache, with the parse pool behind it.
 //!
-//! A cached statement is good as long as the descriptors that it was bound to are the newest, which
-//! is looked at once for each catalog version. A name that this node does not know costs one barrier
-//! on the system group and one more try: the table may be new. Texts that differ in their literals alone
-//! share the statement of their shape.
+//! A cached statement is valid while the descriptors that it was bound to are current, which is checked once
+//! for each catalog version. An unknown name causes one barrier on the catalog's group and a second try,
+//! because the table may be new. Texts that differ only in their literals have the same shape, and share one
+//! statement.
 //!
-//! A long text goes to the one worker that takes such. A script is split there a chunk at a time, in
-//! turn with the scripts of others, and whoever gives it up waits for no more than a chunk.
+//! Long texts go to one dedicated worker. It splits scripts a chunk at a time, alternating between sessions,
+//! so cancelling a script takes at most one chunk.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, sqlstate};
@@ -23,9 +23,9 @@ use super::{SessionId, Sessions};
 use crate::cache::{Bounds, Cache};
 use crate::leader::PLAN_BYTES_MAX;
 
-/// Statements that a node keeps, by the size of their trees and texts.
+/// Limits of the plan cache. An entry's size is that of its tree and its text.
 const BOUNDS: Bounds = Bounds { count: 8_192, bytes: 8 << 20, largest: PLAN_BYTES_MAX };
-/// The longest text that is kept, in bytes: bulk statements are not repeated.
+/// The longest text that is cached, in bytes. Bulk statements are not repeated.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
 /// Everything that binding depends on, apart from the catalog.
@@ -54,10 +54,10 @@ impl Default for PlanCache {
     }
 }
 
-/// What the parse pool has done.
+/// A result from the parse pool.
 pub(super) struct Prepared {
     session: SessionId,
-    /// The number of what the session wants prepared.
+    /// The session's request number, which identifies stale results.
     preparing: u64,
     wanted: Wanted,
     result: Result<Bound, Error>,
@@ -67,10 +67,10 @@ pub(super) struct Prepared {
     is_second_try: bool,
 }
 
-/// What a text was prepared for.
+/// The purpose for which a text is prepared.
 #[derive(Clone)]
 pub(super) enum Wanted {
-    /// With its shape, unless that is known to be none.
+    /// A simple query to split, with its shape unless that is known not to be shareable.
     Split(Arc<str>, Option<Arc<Shape>>),
     Statement(Arc<str>, Vec<u32>),
     /// A statement whose tables are no longer those that it was bound to.
@@ -86,7 +86,7 @@ impl Sessions {
             let session = self.live.get(&id).expect("it has just asked");
             Some((shape.values(&prepared.parameters, &session.pg.eval()), prepared))
         });
-        // What is kept under a shape that is no statement is that of a text, and takes no values.
+        // A shape that cannot be shared caches one text's statement, which takes no values.
         let shape = shape.filter(|_| known.is_none());
         let found = match known {
             Some((Some(values), prepared)) => Some((prepared, values)),
@@ -102,7 +102,7 @@ impl Sessions {
         self.resume(id, Outcome::Text(pieces));
     }
 
-    /// Of a statement that is shared its client's text says more than its own.
+    /// Logs the client's text for a shared statement, whose own text lacks the literals.
     fn keep_text(&mut self, id: SessionId, pieces: &[Piece]) {
         let is_shared = pieces.iter().any(|piece| !piece.values.is_empty());
         if let Some(session) = self.live.get_mut(&id).filter(|_| is_shared) {
@@ -110,7 +110,7 @@ impl Sessions {
         }
     }
 
-    /// Looks at a statement that was bound to an older catalog.
+    /// Revalidates a statement that was bound to an older catalog, and binds it again if necessary.
     pub(super) fn renew(&mut self, id: SessionId, old: Arc<statement::Prepared>) {
         let snapshot = self.catalog_of(id);
         let session = self.live.get(&id).expect("it has just asked");
@@ -307,18 +307,18 @@ impl Sessions {
         self.cache.plans.insert(key, statement.clone(), size_bytes);
     }
 
-    /// Waits until this node has applied what the catalog's group had committed.
+    /// Makes a session wait until this node has applied everything that the catalog's group has committed.
     pub(super) fn wait_for_catalog(&mut self, id: SessionId, awaited: Awaited) {
         let preparing = self.live.get(&id).map_or(0, |session| session.preparing);
         self.catalog_waits.push(CatalogWait { session: id, preparing, awaited });
     }
 
-    /// What waits for the catalog; whoever takes it asks for a barrier first.
+    /// Takes the pending catalog waits. The caller requests a barrier, then calls `catalog_is_new`.
     pub fn take_catalog_waits(&mut self) -> Vec<CatalogWait> {
         std::mem::take(&mut self.catalog_waits)
     }
 
-    /// The barrier has opened, or failed with an error.
+    /// Resumes a session whose catalog barrier has opened or failed.
     pub fn catalog_is_new(
         &mut self,
         below: &mut super::Below<'_>,
@@ -340,9 +340,9 @@ impl Sessions {
             }
             (Awaited::Decision, Ok(())) => self.decide_change(below, id),
             (Awaited::TableLocks, Ok(())) => self.end_locking(below, id),
-            // What this node knows has to do where there is no leader.
+            // Without a leader, the local catalog must suffice.
             (Awaited::Login, _) => self.answer_login(below, id),
-            // It is committed, whatever this node knows of it.
+            // The change is committed even if the barrier failed.
             (Awaited::Commit, _) => drop(self.tell_of_commit(below, id)),
             (
                 Awaited::Text(Wanted::Again) | Awaited::Decision | Awaited::TableLocks,
@@ -355,14 +355,15 @@ impl Sessions {
     }
 }
 
-/// Whether an error is about what this node may only not know yet: a table, a schema, a type or its label.
+/// Whether an error may only mean that this node's catalog is behind: an unknown table, schema, type or enum
+/// label.
 fn may_be_new(error: &Error) -> bool {
     let unknown =
         [sqlstate::UNDEFINED_TABLE, sqlstate::INVALID_SCHEMA_NAME, sqlstate::UNDEFINED_OBJECT];
     unknown.contains(&error.sqlstate) || error.place.routine == ENUM_IN
 }
 
-/// What becomes of a statement that was bound anew.
+/// The outcome of binding a statement again: an error if its result type has changed.
 fn renewed_outcome(
     old: &statement::Prepared,
     new: Arc<statement::Prepared>,
@@ -375,7 +376,8 @@ fn renewed_outcome(
     }
 }
 
-/// PostgreSQL's words and its routine: drivers that are told this prepare their statement again.
+/// The error for a changed result type. Drivers recognise PostgreSQL's message and routine, and prepare the
+/// statement again.
 pub(super) fn other_result() -> Error {
     Error::new(sqlstate::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")
         .with_routine("RevalidateCachedQuery")
@@ -384,23 +386,23 @@ pub(super) fn other_result() -> Error {
 /// A session that waits for the newest catalog.
 pub struct CatalogWait {
     session: SessionId,
-    /// The number of what the session wanted prepared last.
+    /// The session's request number when the wait began.
     preparing: u64,
     awaited: Awaited,
 }
 
-/// What is done once the newest catalog is here.
+/// The action to take once this node has the newest catalog.
 pub(super) enum Awaited {
-    /// A text is bound whose tables were not known.
+    /// Bind a text whose tables were unknown.
     Text(Wanted),
-    /// A query runs that reads the catalog: the number of its statement, and where.
+    /// Run a query that reads the catalog, given its statement number and route.
     Query(u64, Route),
-    /// A schema change is decided.
+    /// Have the control plane decide a schema change.
     Decision,
     /// LOCK TABLE checks that it has locked the tables that its names now mean.
     TableLocks,
-    /// A client is told that its schema change is committed.
+    /// Report to the client that its schema change has committed.
     Commit,
-    /// A role is looked up that a client wants to be.
+    /// Look up the role that a client logs in as.
     Login,
 }

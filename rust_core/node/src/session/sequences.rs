@@ -1,5 +1,5 @@
-//! `setval`: what a statement says of sequences is written when it is through, before its client hears of
-//! its end. It is no part of a transaction, as values that are drawn are none.
+//! `setval`: new sequence positions are written after the statement has run and before its client gets
+//! the result. As with `nextval`, the write is not part of any transaction.
 
 use phantom_base::{Error, Result};
 use phantom_mvcc::key::RelationId;
@@ -12,7 +12,7 @@ use crate::gateway::{Input, Owner, Start};
 use crate::leader::work::{Expected, RowPut, Work};
 
 impl Sessions {
-    /// Has the sequences written that a session's statement sets.
+    /// Writes the positions of the sequences that a session's statement has set.
     pub(super) fn set_sequences(&mut self, below: &mut Below<'_>, id: SessionId) {
         let catalog = self.catalog_of(id);
         let group = self.catalog.group();
@@ -21,7 +21,7 @@ impl Sessions {
         let (pid, held) = (session.pg.identity().pid, session.held());
         let running = session.running.as_mut().expect("the caller looked it up");
         let sets = std::mem::take(&mut running.sets);
-        // Of a sequence that is set twice the last word counts.
+        // If a sequence is set twice, the last call wins.
         let last = sets.iter().enumerate().filter(|(at, (sequence, ..))| {
             !sets.iter().skip(at + 1).any(|(other, ..)| other == sequence)
         });
@@ -52,7 +52,7 @@ impl Sessions {
     }
 }
 
-/// The row that says how far a sequence is: its value before the next one.
+/// The write of a sequence's position, which is stored as the value before the next one.
 fn put(catalog: &CatalogSnapshot, (oid, value, is_called): (u32, i64, bool)) -> Result<RowPut> {
     let table = catalog.table_by_oid(oid);
     let found = table.and_then(|table| Some((table.storage_id, table.sequence?)));

@@ -1,12 +1,12 @@
-//! Statements that take long: how long each takes and what it waits for, and what is told of it then.
+//! Statement timing and the slow statement log: how long each statement takes, and what it waits for.
 //!
-//! A session is timed from when it begins with a message of its client, or with the next statement of
-//! that message, until the last byte of the answer is made. While a portal is suspended its client has
-//! the word, and that is not the statement's time.
+//! Timing starts when the session begins a client's message, or the next statement of that message,
+//! and ends when the last byte of the response is produced. Time in which a suspended portal waits for
+//! its client is not counted.
 //!
-//! - A statement that is not slow costs a few numbers: time is that of the turn, no clock is asked.
-//! - Values of parameters are not told: who may read a log need not be allowed to read rows.
-//! - So many are told in a second; how many more there were is told once the second is over.
+//! - Timing is cheap: it uses the time of the node's turn, and never reads a clock.
+//! - Parameter values are not logged, because a reader of the log may have no right to read rows.
+//! - The log is rate-limited. The number of omitted statements is logged at the end of the second.
 
 use minicbor::Encoder;
 use phantom_base::sync::Arc;
@@ -16,56 +16,56 @@ use phantom_wire::pg::{PgSession, Progress};
 use super::{Below, SessionId, Sessions};
 use crate::control::WRITES;
 
-/// How many are told in a second: a log is read by people, and a node that is slow has other work.
+/// The limit on logged statements per second. People read the log, and a slow node has other work.
 const TOLD_A_SECOND: u32 = 10;
 const S: Nanos = 1_000_000_000;
-/// How much of a text is told, in bytes: enough to know it by.
+/// The limit on a logged text, in bytes: enough to recognise the statement.
 const TEXT_BYTES: usize = 1_000;
 
-/// What a statement waits for.
+/// The reason why a statement waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// Its text is parsed and bound, or the catalog comes that it names.
+    /// Parsing and binding, or a wait for a newer catalog.
     Text,
-    /// The control plane decides how it is spread, or carries a schema change out.
+    /// The control plane's decision on a query's route or a schema change.
     Decision,
-    /// The leader of its rows.
+    /// A reply from a group leader.
     Leader,
-    /// A worker of this node computes it.
+    /// Execution on a worker of this node.
     Worker,
-    /// The client takes what there is.
+    /// The client's reading of pending output.
     Client,
-    /// The client asks for more rows of a portal.
+    /// The client's request for more rows of a suspended portal.
     Pause,
 }
 
 impl Wait {
-    /// Names of all, in their order. Those of a pause are not the statement's.
+    /// The names of the variants, in order. `Pause` has none, since it is not the statement's time.
     const NAMES: [&'static str; 5] = ["text", "decision", "leader", "worker", "client"];
     const COUNT: usize = Self::NAMES.len() + 1;
 }
 
-/// How long a session has been at a statement, and what for.
+/// The elapsed time of a session's statement, broken down by kind of wait.
 #[derive(Debug, Default)]
 pub struct Timing {
-    /// When it began, if it is at one.
+    /// The start time; `None` between statements.
     since: Option<Nanos>,
     text: Option<Arc<str>>,
-    /// Whether that is the client's own, and says more than the statement's.
+    /// Whether `text` is the client's, with literals that the shared statement's text lacks.
     keeps_text: bool,
-    /// What it waits for, and since when.
+    /// The current wait and its start time.
     waits: Option<(Wait, Nanos)>,
-    /// What it waited for when its client had to be waited for.
+    /// The wait that was interrupted by waiting for the client.
     before: Option<Wait>,
     waited: [Nanos; Wait::COUNT],
     rows: u64,
     failed: Option<SqlState>,
-    /// It has its end, of which bytes are to be made.
+    /// Whether the statement has finished, and only its response remains to be produced.
     is_over: bool,
 }
 
 impl Timing {
-    /// The session begins with a statement, or is at another step of it.
+    /// Starts timing a statement, unless it is timed already, and records its text.
     pub fn begin(&mut self, now: Nanos, text: &Arc<str>) {
         self.since.get_or_insert(now);
         if !self.keeps_text {
@@ -73,12 +73,12 @@ impl Timing {
         }
     }
 
-    /// The client's text has values that its statement does not show.
+    /// Keeps the recorded text, which has literals that the shared statement's text lacks.
     pub fn keep_text(&mut self) {
         self.keeps_text = true;
     }
 
-    /// What the statement waits for from now on, if for anything.
+    /// Ends the current wait and starts `what`, if any.
     pub fn wait(&mut self, now: Nanos, what: Option<Wait>) {
         if self.since.is_none() {
             return;
@@ -109,7 +109,7 @@ impl Timing {
         matches!(self.waits, Some((Wait::Client | Wait::Pause, _)))
     }
 
-    /// The session has the statement's end.
+    /// Records the statement's result: its row count or its error code.
     pub fn end(&mut self, now: Nanos, end: Result<u64, SqlState>) {
         self.wait(now, None);
         match end {
@@ -118,15 +118,15 @@ impl Timing {
         }
     }
 
-    /// It ends with an error, unless it has its end already.
+    /// Records an error, unless the statement has a result already.
     pub fn fail(&mut self, code: SqlState) {
         if self.since.is_some() && !self.is_over {
             (self.failed, self.is_over) = (Some(code), true);
         }
     }
 
-    /// The session has stepped: whether all bytes of the answer are made. `is_open` while there is a
-    /// statement that runs.
+    /// Updates the timing after a step of the session. Returns whether the response is complete.
+    /// `is_open` is true while a statement is running.
     pub fn stepped(&mut self, now: Nanos, progress: Progress, is_open: bool) -> bool {
         if self.since.is_none() {
             return false;
@@ -141,18 +141,18 @@ impl Timing {
         false
     }
 
-    /// The client has asked for more rows of what is open.
+    /// Records that the client has requested more rows of a portal.
     pub fn asked_for_more(&mut self, now: Nanos) {
         self.client_came(now);
     }
 
-    /// What its statement waits for, in the words of `pg_stat_activity`.
+    /// The current wait, as the wait event type and name of `pg_stat_activity`.
     pub fn waits_for(&self) -> Option<(&'static str, &'static str)> {
         let (what, _) = self.waits?;
         Wait::NAMES.get(what as usize).map(|name| ("IPC", *name))
     }
 
-    /// All is done; how long the statement took, if there was one.
+    /// Stops timing. Returns the duration and the details, if a statement was being timed.
     fn finish(&mut self, now: Nanos) -> Option<(Nanos, Self)> {
         self.wait(now, None);
         let since = self.since?;
@@ -162,44 +162,44 @@ impl Timing {
     }
 }
 
-/// Slow statements of a node.
+/// The slow statement log of a node.
 #[derive(Debug)]
 pub struct Slow {
-    /// From which time on they are slow.
+    /// The duration from which a statement counts as slow.
     limit_ns: Nanos,
     count: u64,
-    /// The second in which they are counted ends then.
+    /// The end of the current rate limit window.
     second_ends: Nanos,
     told: u32,
     left_out: u64,
-    /// What the control plane is told, as CBOR.
+    /// Pending events for the control plane, as CBOR.
     events: Vec<Vec<u8>>,
 }
 
 impl Slow {
-    /// Statements that take so long, or longer; none for 0.
+    /// Creates a log for statements that take at least `limit_ns`; 0 disables it.
     pub fn new(limit_ns: Nanos) -> Self {
         let limit_ns = if limit_ns == 0 { Nanos::MAX } else { limit_ns };
         Self { limit_ns, count: 0, second_ends: 0, told: 0, left_out: 0, events: Vec::new() }
     }
 
-    /// How many there were.
+    /// The number of slow statements so far, logged or not.
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// What the control plane is told, as CBOR: [`slow_statement`, {..}] or
-    /// [`slow_statements_left_out`, how many].
+    /// Takes the pending events for the control plane, as CBOR: [`slow_statement`, {..}] or
+    /// [`slow_statements_left_out`, count].
     pub fn take_events(&mut self) -> Vec<Vec<u8>> {
         std::mem::take(&mut self.events)
     }
 
-    /// When it is to be told that some were left out.
+    /// The time at which to report omitted statements, if there are any.
     pub fn wakes_at(&self) -> Option<Nanos> {
         (self.left_out > 0).then_some(self.second_ends)
     }
 
-    /// Begins a new second if one is over.
+    /// Closes the rate limit window if it has ended, and reports the omitted statements.
     pub fn pass(&mut self, now: Nanos) {
         if now < self.second_ends {
             return;
@@ -216,7 +216,7 @@ impl Slow {
         (self.told, self.left_out) = (0, 0);
     }
 
-    /// Whether a statement is slow and to be told.
+    /// Counts a statement if it is slow. Returns whether to log it.
     fn is_told(&mut self, now: Nanos, took_ns: Nanos) -> bool {
         if took_ns < self.limit_ns {
             return false;
@@ -234,7 +234,7 @@ impl Slow {
 }
 
 impl Sessions {
-    /// A session has made all bytes of an answer, or gives a statement up.
+    /// Records the duration of a completed or abandoned statement, and logs it if it was slow.
     pub(super) fn finish_timing(&mut self, below: &Below<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let Some((took_ns, timing)) = session.timing.finish(below.now) else { return };
@@ -246,11 +246,11 @@ impl Sessions {
     }
 }
 
-/// The beginning of a text. A password is not told, nor what stands behind it.
+/// The prefix of a text that may be logged. It ends at the word "password", so that no secret follows.
 pub fn cut(text: &str) -> &str {
     const WORD: &[u8] = b"password";
     let mut end = text.len().min(TEXT_BYTES);
-    // A text may be very long: no more of it is read than is told.
+    // A text may be very long, so search only the prefix.
     let told = text.as_bytes().get(..end).unwrap_or_default();
     let mut words = told.windows(WORD.len());
     if let Some(at) = words.position(|word| word.eq_ignore_ascii_case(WORD)) {

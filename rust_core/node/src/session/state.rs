@@ -1,4 +1,4 @@
-//! One session, and the statement that runs in it.
+//! The state of one session and of its running statement.
 
 use std::collections::VecDeque;
 
@@ -28,98 +28,98 @@ use phantom_sql::catalog::CatalogSnapshot;
 pub struct Session {
     pub pg: PgSession,
     pub door: Door,
-    /// What of its transactions the node has counted.
+    /// The part of the session's usage that the node's counters already include.
     pub counted: Usage,
     /// The statement that runs.
     pub running: Option<Running>,
-    /// The transaction that it is in, once that has done anything that ends with it.
+    /// The open transaction, created when it first has state to commit or roll back.
     pub transaction: Option<Box<Transaction>>,
-    /// The newest commit that it has seen.
+    /// The newest commit timestamp that the session has seen.
     pub last_seen: Timestamp,
-    /// Its advisory locks that outlast transactions.
+    /// The session-level advisory locks.
     pub locks: Option<Box<Locks>>,
-    /// The number of the text that the parse pool works on.
+    /// The number of the latest request to the parse pool, which identifies stale results.
     pub preparing: u64,
-    /// Tells the parse pool that it need not go on with it.
+    /// Signals the parse pool to abandon that request.
     pub given_up: Arc<AtomicBool>,
-    /// A statement that is bound again, with its values.
+    /// A statement that is being bound again, with its parameters.
     pub again: Option<Again>,
     pub event: Option<SessionEvent>,
-    /// When its role was last found to be a superuser.
+    /// Caches the finding that the session's role is a superuser.
     pub almighty: Almighty,
-    /// Its client wants to begin it, and has not been told yet what is known of its role.
+    /// A login that waits for the lookup of its role.
     pub entering: Option<Entering>,
-    /// When it ends if its client begins nothing until then.
+    /// The deadline of the idle timeout.
     pub idle_until: Option<Nanos>,
-    /// The event that waits for its answer.
+    /// The id of the event that awaits the control plane's answer.
     pub asked: Option<u64>,
     pub closing: bool,
-    /// Its connection holds bytes that it had no room for.
+    /// Whether the connection holds input that did not fit the session's buffer.
     pub leaves_input: bool,
-    /// It is to end as soon as no statement runs in it: its connection asks again.
+    /// Whether to end the session once it is idle. Its connection repeats the request.
     pub is_leaving: bool,
-    /// It has stopped since nobody takes its output.
+    /// Whether the session has paused because its output buffer is full.
     pub is_flooded: bool,
-    /// For a large message that has not been read yet.
+    /// Memory for a large message that is still arriving.
     pub arriving: Share,
-    /// For rows of portals that wait here.
+    /// Memory for the buffered rows of portals.
     pub kept: Share,
-    /// Where its client comes from, for people.
+    /// The client's address, as text.
     pub from: Box<str>,
-    /// When it came, in microseconds since 2000-01-01 UTC.
+    /// The session's start time, in microseconds since 2000-01-01 UTC.
     pub began: Option<i64>,
-    /// The beginning of its last statement.
+    /// The beginning of the last statement's text.
     pub text: Arc<str>,
     pub timing: Timing,
-    /// Whether its temporary tables were there when it was looked last.
+    /// Whether the session's temporary schema existed at the last check.
     pub has_tables: bool,
 }
 
-/// What a session has for its client.
+/// Output for a session's client.
 #[derive(Debug)]
 pub struct SessionOut {
-    /// In the order in which they are to be sent.
+    /// The bytes to send.
     pub bytes: Vec<u8>,
-    /// Whether the session had stopped for room, and has gone on.
+    /// Whether the session had paused on a full output buffer, and can be resumed with `go_on`.
     pub goes_on: bool,
 }
 
-/// A statement that runs.
+/// A running statement.
 pub struct Running {
-    /// No other statement of this node has it, however often it was bound.
+    /// A number unique on this node. A statement that is bound again gets a new one.
     pub number: u64,
-    /// What it is; `None` for the end of a transaction.
+    /// The prepared statement; `None` for a commit or the write of an idempotency key.
     pub statement: Option<Arc<Prepared>>,
     pub parameters: Arc<[Datum]>,
     /// Whether it is a part of the session's transaction.
     pub is_part: bool,
-    /// Whether a leader does it: then the gateway knows it by its session and its number.
+    /// Whether a request is outstanding. The gateway identifies it by the session and `number`.
     pub is_given: bool,
-    /// The group that it was last given to.
+    /// The group that the last request was sent to.
     pub group: GroupId,
     /// Work that waits for its transaction's snapshot, and the catalog from before that.
     pub behind_snapshot: Option<Box<(Work, Arc<CatalogSnapshot>)>>,
-    /// Ends the worker that runs it.
+    /// The cancellation flag of the worker that runs the statement.
     pub worker: Option<Arc<AtomicBool>>,
-    /// Rows that the session has not taken.
+    /// Rows that the session has not consumed yet.
     pub batches: VecDeque<Delivery>,
-    /// The part of the node's memory of those that it has taken last.
+    /// Memory for the batch that the session consumed last.
     pub in_hand: Share,
     pub end: Option<Outcome>,
     /// Whether the session waits for rows or the end.
     pub wanted: bool,
     pub deadline: Option<Nanos>,
-    /// Why its change was asked to end; who carries it out decides whether it still can.
+    /// The reason for a requested cancellation. The leader decides whether it is still possible.
     pub cancelled: Option<Error>,
-    /// How often it was bound again for a schema that had changed.
+    /// How often the statement was bound again after a schema change.
     pub rebound: u32,
-    /// Where it changes the catalog.
+    /// The state of the schema change, if the statement is one.
     pub change: Option<Box<Change>>,
-    /// Sequences that it sets, once it is through.
+    /// The `setval` calls to write once the statement has run.
     pub sets: Vec<(u32, i64, bool)>,
-    /// Its end, while they are set.
+    /// The statement's outcome, held back while those calls are written.
     pub then: Option<Outcome>,
-    /// What its session does before it runs.
+    /// The internal requests that precede the statement's execution.
     pub errands: Option<Box<Errands>>,
     /// The statement that begins once its transaction has its idempotency key.
     pub behind_key: Option<Box<Again>>,
@@ -128,7 +128,7 @@ pub struct Running {
 }
 
 impl Running {
-    /// What begins, with its values; it has no number yet.
+    /// Creates the state of a statement. Its number is assigned when it starts.
     pub fn new(statement: Option<Arc<Prepared>>, parameters: Arc<[Datum]>, is_part: bool) -> Self {
         Self {
             number: 0,
@@ -155,14 +155,14 @@ impl Running {
         }
     }
 
-    /// The query that it is, if it is one.
+    /// The statement's plan, if it is a query.
     pub fn query(&self) -> Option<&Arc<Planned>> {
         self.statement.as_ref().and_then(|statement| statement.query())
     }
 }
 
 impl Session {
-    /// A new one behind a door.
+    /// Creates a session for a client of the given protocol.
     pub fn new(door: Door, from: &str, identity: Identity) -> Self {
         let pg = match door {
             Door::Pg | Door::PgRead => PgSession::new(identity),
@@ -197,12 +197,12 @@ impl Session {
         }
     }
 
-    /// The newest commit that it has seen, or has heard of from others.
+    /// The newest commit that the session has seen itself, or was given as a session token.
     pub fn seen(&self) -> Timestamp {
         self.last_seen.max(self.pg.settings().session_token())
     }
 
-    /// How old what it reads may be for work that is a transaction by itself; `None` wants the newest.
+    /// The staleness bound for an autocommit read. Returns `None` if the work must go to the leader.
     pub fn staleness(&self, work: &Work) -> Option<Staleness> {
         let max_ns = match self.pg.settings().freshness() {
             Freshness::Newest => return None,
@@ -216,14 +216,14 @@ impl Session {
         is_free.then(|| Staleness { max_ns, seen: self.seen() })
     }
 
-    /// Whether its connection has anything to do for it.
+    /// Whether the session needs its connection's attention.
     pub fn has_news(&self) -> bool {
         let is_awaited = self.leaves_input || self.is_leaving;
         self.pg.has_out() || self.event.is_some() || self.closing || is_awaited
     }
 
-    /// Holds what has come of a large message. It ends where there is no room: half a message leaves
-    /// nothing that could be read after it.
+    /// Reserves memory for a large incoming message. Ends the session if that fails, because the
+    /// stream cannot be read past a dropped part of a message.
     pub fn hold_arriving(&mut self, memory: &QueryMemory) {
         let bytes = self.pg.arriving_bytes();
         if bytes > 0 && !self.arriving.is_counted() {
@@ -234,7 +234,7 @@ impl Session {
         }
     }
 
-    /// Counts the rows that are kept for portals; where there is no room for them, what runs fails.
+    /// Reserves memory for the buffered rows of portals. Fails the running statement if there is none.
     pub fn hold_kept(&mut self, memory: &QueryMemory) {
         let bytes = self.pg.kept_bytes();
         if bytes > 0 && !self.kept.is_counted() {
@@ -245,7 +245,7 @@ impl Session {
         }
     }
 
-    /// Ends what it is at with an error; a FATAL one ends it.
+    /// Fails the current statement with an error. A FATAL error ends the session.
     pub fn cancel(&mut self, error: Error) {
         if !self.pg.is_idle() {
             self.timing.fail(error.sqlstate);
@@ -260,6 +260,6 @@ pub struct Again {
     pub parameters: Arc<[Datum]>,
     pub is_part: bool,
     pub rebound: u32,
-    /// What errands have come to that it has done already.
+    /// The results of internal requests that were completed before the statement was bound again.
     pub values: Vec<Datum>,
 }

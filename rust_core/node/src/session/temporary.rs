@@ -1,10 +1,10 @@
-//! The schemas of temporary tables: each session makes its own in one that no other has, now or later.
+//! Temporary schemas. Each session keeps its temporary tables in a schema whose name is never reused.
 //!
-//! - Its name says whose it is: the node, which life of that, and the session there. So nobody takes the tables of
-//!   a former life for its own, and whoever clears up knows whom to ask.
-//! - It lasts as long as its session. Where it goes before, since everybody has given the node up, the session has
-//!   ended: it learns of that before anything else, and its client with it.
-//! - What a session leaves is dropped by the control plane (`phantomdb/cluster/orphaned_schemas.py`).
+//! - The name identifies the owner: the node, its incarnation and the session. A restarted node therefore
+//!   never adopts old tables, and the cleanup knows which node to ask.
+//! - The schema lasts as long as its session. If it is dropped earlier because the cluster gave the node up,
+//!   the session is terminated before it can run anything else.
+//! - The control plane drops orphaned temporary schemas (`phantomdb/cluster/orphaned_schemas.py`).
 
 use minicbor::Encoder;
 use phantom_base::{Error, Severity, sqlstate};
@@ -13,11 +13,11 @@ use phantom_types::{TEMPORARY, is_temporary};
 use super::asked::WRITES;
 use super::{SessionId, Sessions};
 
-/// Whose a schema is.
+/// The owner of a temporary schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Owner {
     node: u32,
-    /// The count of the node's starts.
+    /// The node's incarnation: the count of its starts.
     life: u32,
     session: SessionId,
 }
@@ -38,7 +38,7 @@ impl Owner {
 }
 
 impl Sessions {
-    /// Says which life of the node this is.
+    /// Sets the node's incarnation: the count of its starts.
     pub fn live_in(&mut self, life: u32) {
         self.life = life;
     }
@@ -48,7 +48,8 @@ impl Sessions {
         Owner { node: self.node, life: self.life, session }.schema()
     }
 
-    /// Looks whether a session has its temporary tables still, if it ever had some. It has ended if not.
+    /// Checks that a session's database, and its temporary schema if it had one, still exist. Otherwise
+    /// terminates the session and returns false.
     pub(super) fn keeps_tables(&mut self, id: SessionId) -> bool {
         let Some(session) = self.live.get_mut(&id) else { return true };
         if let Some(database) = session.pg.settings().other_database()
@@ -76,12 +77,12 @@ impl Sessions {
         false
     }
 
-    /// Whether a session has ended since the last time that may have left temporary tables.
+    /// Whether a session that may have left an orphaned temporary schema has ended since the last call.
     pub fn take_has_left(&mut self) -> bool {
         std::mem::take(&mut self.has_left)
     }
 
-    /// All schemas of temporary tables, as CBOR: [[name, node, life, whether its session is live here]..].
+    /// Lists all temporary schemas, as CBOR: [[name, node, incarnation, whether its session is live here]..].
     pub fn temporary_schemas(&self) -> Vec<u8> {
         let catalog = self.snapshot();
         let names = catalog.schemas().map(|(_, name)| name).filter(|name| is_temporary(name));

@@ -1,4 +1,4 @@
-//! Sessions without a node below them, and what their connections are told.
+//! Tests of sessions without a node, and of the notifications that their connections get.
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, SeededRandom, Term, Timestamp};
@@ -12,7 +12,7 @@ use crate::runtime::Runtime;
 use crate::runtime::real::RealSpawner;
 use crate::span::Spans;
 
-/// Nobody leads anything.
+/// A cluster in which no group has a leader.
 struct Nobody;
 
 impl Leaders for Nobody {
@@ -99,7 +99,7 @@ impl Connection {
         })
     }
 
-    /// Lets the node go on, and tells how often it had the connection served until it is at rest.
+    /// Runs turns until the node is idle. Returns how often the connection was notified.
     fn served(&mut self) -> usize {
         let mut served = 0;
         loop {
@@ -119,7 +119,7 @@ fn a_connection_is_served_once_for_an_answer_that_comes_later() {
     let mut connection = Connection::new();
     assert_eq!(connection.served(), 0, "the greeting was there when it had spoken");
     for n in 0..100 {
-        // Nobody has bound that text before.
+        // This text is not in the plan cache.
         connection.query(&format!("SELECT 1 AS a{n}"));
         assert!(!connection.hears(), "it is being bound");
         assert_eq!(connection.served(), 1);

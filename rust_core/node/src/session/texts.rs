@@ -1,4 +1,4 @@
-//! What the parse pool does with a text: splits it, and binds what it says.
+//! The work of the parse pool: splitting a text into statements, and binding them.
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
@@ -12,13 +12,13 @@ use phantom_types::EvalContext;
 use phantom_wire::pg::Piece;
 use phantom_wire::scram::{Source, Verifier};
 
-/// What has become of a text.
+/// The result of processing a text.
 pub enum Bound {
     Pieces(Vec<Piece>),
     Statement(Arc<statement::Prepared>),
 }
 
-/// What is still to be done with a text.
+/// The remaining work on a text.
 pub enum TextWork {
     Split(Splitter, Option<Arc<Shape>>),
     Prepare(Arc<str>, Vec<u32>),
@@ -29,13 +29,13 @@ pub enum Stepped {
     More(TextWork),
 }
 
-/// What the parse pool needs of a session.
+/// The session state that the parse pool needs.
 pub struct Task {
     pub catalog: Arc<CatalogSnapshot>,
     pub settings: Settings,
     pub role: String,
     pub eval: EvalContext,
-    /// Where salts of passwords come from.
+    /// The source of password salts.
     pub source: Source,
 }
 
@@ -79,7 +79,8 @@ impl Task {
         })
     }
 
-    /// Gives a text the statement of its shape, if that is the same with other values.
+    /// Replaces a piece's statement with that of its shape, if the two differ only in their
+    /// literals.
     fn share(&self, piece: &mut Piece, shape: &Shape) {
         let whole = piece.prepared.as_ref();
         let shared = whole.and_then(|whole| bind::prepare_shape(shape, whole, self.context()));
@@ -110,18 +111,18 @@ impl Task {
     }
 }
 
-/// An error of a piece, placed in the whole text.
+/// Converts an error's position within a piece to a position in the whole text.
 fn moved(error: Error, offset: u32) -> Error {
     let position = error.position;
     if position == 0 { error } else { error.with_position(position + offset) }
 }
 
-/// The work of binding a statement's text anew.
+/// The text of a statement, and the work that binds it again.
 pub fn bound_anew(old: &statement::Prepared) -> (Arc<str>, TextWork) {
     (old.text.clone(), TextWork::Prepare(old.text.clone(), declared_types(old)))
 }
 
-/// The types of a statement's parameters as a client would declare them: they do not change.
+/// The type OIDs of a statement's parameters, which must stay the same when it is bound again.
 pub fn declared_types(statement: &statement::Prepared) -> Vec<u32> {
     statement.parameters.iter().map(|ty| ty.0).collect()
 }

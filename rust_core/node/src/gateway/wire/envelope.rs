@@ -38,7 +38,7 @@ pub fn encode_round(round: u64) -> Vec<u8> {
     [&[CLOCK_ROUND][..], &round.to_be_bytes()].concat()
 }
 
-/// The clock round that a message is of, if it is one.
+/// Decodes the round number, if the message belongs to a clock round.
 pub fn decode_round(content: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(content.strip_prefix(&[CLOCK_ROUND])?.try_into().ok()?))
 }

@@ -1,4 +1,4 @@
-//! What gateways and leaders of different nodes say to each other about statements, as CBOR.
+//! The CBOR encoding of messages between a gateway and a leader on another node.
 //!
 //! ```text
 //! to a leader   [1, flow, group, txn, catalog version, work]   run
@@ -6,42 +6,43 @@
 //!               [3, flow]                                      cancel
 //!               [4, flow, group, txn, catalog version, work, level, snapshot | null, keeps, revision, rows | null]
 //!                                                              run as a part of a transaction
-//!                  with [lock timeout, grant | null] behind either, unless both are absent, and in there
-//!                  the [timestamp..] of intents if there are any, [txn, grant] if the session has
-//!                  advisory locks, the pid of the session if it is one's, the term in which it may run,
-//!                  and whether this is the transaction's first visit
-//!               [5, group, txn]                                its end without a commit
-//!               [6, group, txn, left]                          it goes on without advisory locks
-//!               [7, group, txn, flow]                          and without all from that flow on
-//!               [8, group, txn]                                its outcome may be deleted
+//!                  Either run may end with [lock timeout, grant | null, ..], omitted if all is unset. That
+//!                  array continues, up to its last set field, with the [timestamp..] of intents, the
+//!                  [txn, grant] | null of the session's advisory locks, the session's pid, the only term in
+//!                  which the request may run, and whether this is the transaction's first visit.
+//!               [5, group, txn]                                end without a commit
+//!               [6, group, txn, left]                          release advisory locks
+//!               [7, group, txn, flow]                          undo that flow and all later ones
+//!               [8, group, txn]                                the outcome may be deleted
 //! work          [0, is point, hash, tree | null, [value | null..], eval]   a query
 //!               [1, [[relation, key | null]..]]                            read system rows
 //!               [2, [[relation, key, value | null, seen | null]..]]        write system rows
 //!               [3, [[table, version]..]]                                  commit the rows
 //!               [4, the session's other txn | null, [key, mode, waits]]    take an advisory lock
-//!               [4, the session's other txn | null, [left]]                leave some
-//!               [5]                                                        show who has locks
-//!               [6, term]                                                  has it committed?
+//!               [4, the session's other txn | null, [left]]                release advisory locks
+//!               [5]                                                        list locks
+//!               [6, term]                                                  query the outcome
 //!               [7, request]                                               see `shards`
 //! left          [[key, mode in which it is kept | null]..]
-//! rows          [[key, row | null, version seen]..]            what a transaction has written; null if the
-//!                                                              leader has it in that revision
-//! grant         [term, owner]                                  where rows are locked that are not written
+//! rows          [[key, row | null, version seen]..]            the transaction's writes; null if the
+//!                                                              leader has a copy at that revision
+//! grant         [term, owner]                                  identifies locks on rows not written
 //! eval          [transaction time, statement time, date output, date order, time zone, digits,
 //!                output of bytes, output of intervals]   the last two are left out if both are the default
-//! to a gateway  [1, flow, count, bytes]                    rows, as `columns` draws them
+//! to a gateway  [1, flow, count, bytes]                    rows, as encoded by `columns`
 //!               [2, flow, count, commit timestamp]         finished
 //!               [3, flow, error]                           failed
 //!               [4, flow, leader]                          not the leader
-//!               [5, flow]                                  what was left out is not known: send it
+//!               [5, flow]                                  the omitted plan or rows are needed
 //!               [6, flow, [[[value, version]..]..]]        system rows
-//!               [7, flow, count, read at, rows]            finished, and the transaction goes on; a grant
-//!                                                          behind it if there is one, and the [timestamp..]
-//!                                                          of its intents
-//!               [9, flow, grant]                           its transaction is registered
+//!               [7, flow, count, read at, rows]            finished, and the transaction stays open;
+//!                                                          followed by the grant and the [timestamp..]
+//!                                                          of its intents, if there are any
+//!               [8, flow, [[sequence, value]..], [[sequence, value, is called]..]]   values drawn and set
+//!               [9, flow, grant]                           the transaction is registered
 //!               [10, flow, reply]                          see `shards`
 //! error         [severity, sqlstate, message, detail, hint, position, schema, table, column, type, constraint,
-//!                file, line, routine]          without the last three from the oldest peers
+//!                file, line, routine]          the oldest peers omit the last three
 //! ```
 //!
 //! Values travel in PostgreSQL's binary format. Tags are never reused.
@@ -74,7 +75,7 @@ pub use work::encode_values;
 
 pub(crate) use shards::write_waits;
 
-/// The bytes of a message for a leader. The plan of a bound query goes along if `has_tree`.
+/// Encodes a message for a leader. A bound query's plan is included if `has_tree`.
 pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
@@ -104,16 +105,16 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
     bytes
 }
 
-/// What a leader may have already.
+/// Selects the parts of a request to send. A part that the leader has cached can be omitted.
 #[derive(Clone, Copy, Debug)]
 pub struct Along {
-    /// Whether the plan of a bound query goes along.
+    /// Whether to include the plan of a bound query.
     pub tree: bool,
-    /// Whether the rows that its transaction has written do.
+    /// Whether to include the transaction's buffered writes.
     pub rows: bool,
 }
 
-/// The bytes of work under a name.
+/// Encodes a request under the given flow id.
 pub fn encode_work(fragment: &Fragment, flow: FlowId, along: Along) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_run(fragment, flow, along, &mut Encoder::new(&mut bytes)).expect(WRITES);
@@ -191,7 +192,7 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
     })
 }
 
-/// The bytes of a leader's reply.
+/// Encodes a leader's reply.
 pub fn encode_reply(flow: FlowId, reply: &Reply) -> Vec<u8> {
     let mut bytes = Vec::new();
     append_reply(flow, reply, &mut bytes);
@@ -214,7 +215,7 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
         }
         Reply::Kept(kept) => {
             let Kept { count, read_ts, writes, grant, intents } = &**kept;
-            // Who has intents has a grant.
+            // A reply with intents always has a grant.
             let fields = 5 + u64::from(grant.is_some()) + u64::from(!intents.is_empty());
             out.array(fields)?.u8(7)?.u64(flow)?.u64(*count)?.u64(read_ts.0)?;
             write_rows(writes.len(), writes.iter().map(|(key, own)| (key, own)), out)?;

@@ -1,4 +1,4 @@
-//! What makes work a part of a transaction, as CBOR: what that may see, has written and has locked.
+//! The CBOR encoding of a request's transaction state: isolation level, snapshot, writes and locks.
 
 use minicbor::Decoder;
 use minicbor::decode::Error as Wrong;
@@ -9,7 +9,7 @@ use phantom_mvcc::{Overlay, Own};
 use crate::cbor::{Out, Read, Written, counted, expect_fields, list, maybe, write_maybe};
 use crate::leader::work::{ANY_TERM, Finish, Fragment, Grant, Held, Level, Visit};
 
-/// What the transaction has written goes along `with_rows`.
+/// Encodes a request's transaction state. The buffered writes are included if `with_rows`.
 pub fn write_part(fragment: &Fragment, with_rows: bool, out: &mut Out<'_>) -> Written {
     out.u8(fragment.level as u8)?;
     match fragment.read_ts {
@@ -26,7 +26,8 @@ pub fn write_part(fragment: &Fragment, with_rows: bool, out: &mut Out<'_>) -> Wr
     Ok(())
 }
 
-/// How it waits for locks, where its transaction has some, and its intents.
+/// Encodes the lock timeout, grant, intents and session fields, omitting trailing ones that are
+/// unset.
 pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     let has_visit = fragment.visit != Visit::Untracked;
     let has_term = fragment.in_term > ANY_TERM || has_visit;
@@ -73,7 +74,7 @@ pub fn write_stamps(stamps: impl ExactSizeIterator<Item = u64>, out: &mut Out<'_
     Ok(())
 }
 
-/// Reads timestamps, which ascend.
+/// Decodes a list of timestamps, which must ascend.
 pub fn read_stamps(input: &mut Decoder<'_>) -> Read<Vec<u64>> {
     let stamps = list(input, stamp)?;
     if !stamps.is_sorted() {

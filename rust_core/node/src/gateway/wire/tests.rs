@@ -1,4 +1,4 @@
-//! Messages come back as they were sent, and damaged ones are refused.
+//! Messages survive a round trip through their encoding, and damaged ones are refused.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Random, SeededRandom, Term, sqlstate};
@@ -34,7 +34,7 @@ fn own(row: Option<&[u8]>) -> Own {
     Own { row: row.map(Arc::from), seen: Timestamp(4) }
 }
 
-/// What a session asks about advisory locks, which it has already.
+/// Advisory lock messages of a session that already holds some.
 fn advisory() -> [ToLeader; 4] {
     let left = vec![(vec![1], None), (vec![2], Some(Mode::Share))];
     let take = AdvisoryAsk::Take { key: vec![1], mode: Mode::Update, waits: true };

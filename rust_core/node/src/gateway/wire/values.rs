@@ -1,4 +1,4 @@
-//! Values inside messages: settings of a session, and errors.
+//! The CBOR encoding of session settings and errors inside messages.
 
 use crate::cbor::{Out, Read, Written, counted, list};
 use minicbor::Decoder;
@@ -24,7 +24,7 @@ pub fn write_eval(eval: &EvalContext, out: &mut Out<'_>) -> Written {
         DateOrder::Dmy => 1,
         DateOrder::Ymd => 2,
     };
-    // What is as it is by default is left out, as by the oldest peers.
+    // Trailing defaults are omitted, which matches the format of the oldest peers.
     let interval = match eval.format.interval_output {
         IntervalOutput::Postgres => 0,
         IntervalOutput::PostgresVerbose => 1,
@@ -139,7 +139,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
             bytea_output,
             names: Dictionary::default().along(path).asked_by(asker).in_database(database),
         }),
-        // Of another one whoever has the catalog says the name.
+        // For any other database, the leader fills in the name from its catalog.
         database: Database::first_name(),
         server_version: phantom_sql::settings::version_text(),
         meter: phantom_types::Meter::default(),
@@ -155,7 +155,7 @@ pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
         Severity::Fatal => 3,
         Severity::Info => 4,
     };
-    // Without a place it is the form of the oldest peers.
+    // Without a source location, use the format of the oldest peers.
     let has_place = !error.place.file.is_empty();
     out.array(if has_place { 14 } else { 11 })?
         .u8(severity)?
@@ -171,7 +171,7 @@ pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
 }
 
 pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
-    // The oldest peers do not say where it was made.
+    // The oldest peers send no source location.
     let has_place = match counted(input)? {
         11 => false,
         14 => true,

@@ -1,4 +1,5 @@
-//! What a leader is asked to do, as CBOR: queries with their parameters, rows of the system, commits.
+//! The CBOR encoding of a request's operation: queries with parameters, system rows, commits and
+//! locks.
 
 use minicbor::Decoder;
 use minicbor::data::Type;
@@ -166,7 +167,7 @@ fn read_expected(input: &mut Decoder<'_>) -> Read<Expected> {
     }
 }
 
-/// Locks that are left, by whole key: the mode in which each is kept, if it is.
+/// Encodes advisory locks to release: each full key, with the mode to downgrade to or null.
 pub fn write_left(locks: &[(Vec<u8>, Option<Mode>)], out: &mut Out<'_>) -> Written {
     out.array(locks.len() as u64)?;
     for (key, left) in locks {
@@ -186,7 +187,7 @@ pub fn read_left(input: &mut Decoder<'_>) -> Read<Vec<(Vec<u8>, Option<Mode>)>> 
     })
 }
 
-/// Values in binary, as parameters travel.
+/// Encodes parameter values in PostgreSQL's binary format.
 pub fn encode_values(values: &[Datum]) -> Vec<Option<Vec<u8>>> {
     let encode = |value: &Datum| {
         (!value.is_null()).then(|| {

@@ -1,7 +1,7 @@
-//! Requests that set values of sequences aside, and those that wait for them.
+//! Reservation of sequence values, and the requests that wait for it.
 //!
-//! Values are set aside by a request of the leader's own: it locks the row that says how far the
-//! sequence is, and writes it in an entry. Its end is that of all who wait for it.
+//! The leader reserves values with a request of its own, which locks the row that stores the sequence's
+//! position and advances it in a log entry. All waiting requests share that request's outcome.
 
 use std::borrow::Cow;
 
@@ -21,23 +21,23 @@ use crate::leader::work::{Finish, Level, Origin, Reply};
 use crate::leader::work::{ShardReply, ShardWork};
 use crate::leader::{Context, GroupLeader, RequestId, point, rows};
 
-/// Values that are being set aside.
+/// A reservation of sequence values in progress.
 pub struct Aside {
     sequence: Arc<Table>,
     count: u64,
-    /// Which, once they are known, and whether they go to the end of the sequence.
+    /// The reserved range, once known, and whether it reaches the end of the sequence.
     values: Option<(SequenceValues, bool)>,
 }
 
 impl Aside {
-    /// The row that says how far the sequence is.
+    /// The key of the row that stores the sequence's position.
     pub fn key(&self) -> Vec<u8> {
         RelationId::SEQUENCES.key(&number_key(self.sequence.storage_id))
     }
 }
 
 impl GroupLeader {
-    /// Gives a request the values that it calls for, and lets it run; or has some set aside first.
+    /// Gives a request its sequence values and resumes it, or makes it wait for a reservation.
     pub(in crate::leader) fn draw_values(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = self.active.get(&request).expect("a request in hand is active");
         let owner = active.scope.owner;
@@ -111,7 +111,7 @@ impl GroupLeader {
         }
     }
 
-    /// Lets a request wait until values are set aside, and has that done unless it is under way.
+    /// Parks a request until values are reserved, and starts the reservation unless one is in progress.
     fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, lacking: Lacking) {
         let Lacking { sequence, count } = lacking;
         let catalog = context.shared.catalog.all_seen_by(&self.get(request).overlay);
@@ -154,7 +154,7 @@ impl GroupLeader {
         self.begin(context, own);
     }
 
-    /// How far a sequence is is known: writes how far it will be.
+    /// Computes the range to reserve from the sequence's stored position, and proposes the new position.
     pub(in crate::leader) fn set_aside(
         &mut self,
         context: &mut Context<'_>,
@@ -181,12 +181,12 @@ impl GroupLeader {
         let key = aside.key();
         aside.values = Some((values, ends));
         if aside.count == 0 {
-            // Nobody draws: whoever waits wants to know where the sequence is.
+            // No values are needed: the waiters only read the sequence's position.
             self.is_set_aside(context, request);
             self.prove(context, request, true, Ok(Answer::default()));
             return;
         }
-        // Where nothing is left the same row is written again: it proves that this node leads.
+        // An exhausted sequence rewrites the same row, which proves that this node leads.
         let last = match left.checked_sub(1) {
             Some(steps) => next.wrapping_add(increment.wrapping_mul(steps.cast_signed())),
             None => last.unwrap_or(limit),
@@ -195,8 +195,8 @@ impl GroupLeader {
         self.propose(context, request, &[], &[Put { key, row }], Answer::default());
     }
 
-    /// A request has committed: what it has set aside may be given out, and what was set aside before it
-    /// said where a sequence is may not.
+    /// Updates the reservations after a request has committed: adds the values that it reserved, or
+    /// drops those of sequences whose position it overwrote.
     pub(in crate::leader) fn is_set_aside(
         &mut self,
         context: &mut Context<'_>,
@@ -217,7 +217,7 @@ impl GroupLeader {
         }
     }
 
-    /// Those that wait for what a request sets aside.
+    /// Removes and returns the requests that wait for this request's reservation.
     pub(in crate::leader) fn awaiting(&mut self, request: RequestId) -> Vec<RequestId> {
         let Some(Job::SetAside(aside)) = self.active.get(&request).map(|active| &active.job) else {
             return Vec::new();

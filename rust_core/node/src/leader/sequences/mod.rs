@@ -1,13 +1,13 @@
-//! Values of sequences: set aside in the log, and given out from memory.
+//! Sequence values: reserved in ranges through the log, and handed out from memory.
 //!
-//! - What was set aside is given out by nobody else, ever. What is left when leadership goes is lost.
-//! - A statement gets its values before it runs, as many as it calls for once a row. One that makes more
-//!   rows than that is begun again with more, and gives back what it did not need.
+//! - A reserved value is never handed out by another leader. Values left at a leader change are lost.
+//! - A statement gets its values before it runs, one for each call in its plan. If it produces more rows, it
+//!   restarts with more values and returns those that it did not use.
 //! - Nobody draws from a sequence while another transaction alters it: `nextval` waits for the outcome.
-//! - Nothing of this is a part of the statement's transaction.
+//! - Reservations are not part of the statement's transaction.
 //!
 //! ```text
-//! aside   the requests that set values aside
+//! aside   the requests that reserve values
 //! ```
 
 mod aside;
@@ -25,48 +25,47 @@ use crate::catalog::number_key;
 
 pub use aside::Aside;
 
-/// So many values are set aside at first, and at most unless more are called for. Each time twice as
-/// many as before: a new leader leaves a gap of what was left.
+/// The first and the largest size of a reservation, unless a statement needs more. The size doubles each
+/// time; it starts small because a leader change turns unused values into a gap.
 const VALUES_MIN: u64 = 32;
 const VALUES_MAX: u64 = 1_024;
 
-/// So many sequences that were begun anew are remembered.
+/// The limit on the entries of `Sequences::elsewhere`.
 const ELSEWHERE_MAX: usize = 256;
 
-/// Calls of sequences: which, and how many values.
+/// Requested values, as pairs of a sequence's OID and a count.
 pub type Calls = Vec<(u32, u64)>;
 
-/// What is set aside, by sequence.
+/// The reserved values of each sequence.
 #[derive(Default)]
 pub struct Sequences {
     held: Map<u32, Held>,
-    /// What is set aside of sequences that transactions have begun anew, by its storage: they may take
-    /// that back.
+    /// Reservations of restarted sequences, by storage id. They are kept because the restart may roll back.
     elsewhere: Map<u32, Held>,
 }
 
 struct Held {
     values: SequenceValues,
-    /// How many are set aside the next time.
+    /// The size of the next reservation.
     next_count: u64,
-    /// Whether they go to the end of the sequence, so that no more could be set aside with them.
+    /// Whether the reservation reaches the end of the sequence.
     is_last: bool,
-    /// The storage and the version of the sequence that they are of.
+    /// The storage id and descriptor version that the values belong to.
     of: (u32, u32),
-    /// The sequence has changed since: it goes on from here, whatever was set aside.
+    /// The sequence was altered: it continues from its current value, not from the end of the reservation.
     has_changed: bool,
 }
 
-/// Values that are not here.
+/// A sequence with too few reserved values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lacking {
     pub sequence: u32,
-    /// How many are wanted.
+    /// The number of values needed.
     pub count: u64,
 }
 
 impl Sequences {
-    /// Looks at a sequence as it is now: what was set aside before it was changed is not given out.
+    /// Notes a sequence's current descriptor, so that values reserved before a change are not handed out.
     pub fn see(&mut self, table: &Table) {
         let now = (table.storage_id, table.version);
         if self.held.get(&table.oid).is_some_and(|held| held.of.0 != now.0) {
@@ -88,22 +87,22 @@ impl Sequences {
         }
     }
 
-    /// Forgets what was set aside where a row says now how far a sequence is.
+    /// Drops the reservations of a sequence whose position, stored under `key`, was overwritten.
     pub fn forget_at(&mut self, key: &[u8]) {
         self.held.retain(|_, held| number_key(held.of.0) != key);
         self.elsewhere.retain(|storage, _| number_key(*storage) != key);
     }
 
-    /// The value before the next one of a sequence that has changed: what was given out, or what would
-    /// have been by its new increment.
+    /// The value that an altered sequence continues from: the last one handed out or, if there is none, the
+    /// start minus the new increment.
     fn goes_on_from(&self, sequence: u32, increment: i64) -> Option<i64> {
         let held = self.held.get(&sequence).filter(|held| held.has_changed)?;
         let step = if held.values.is_called { held.values.increment } else { increment };
         Some(held.values.next.wrapping_sub(step))
     }
 
-    /// Takes values for a statement; or says which are to be set aside first, and takes none. It may be
-    /// given fewer than it calls for where the sequence ends, or begins anew.
+    /// Takes values for a statement, or takes none and returns the sequence that needs a reservation first.
+    /// Returns fewer values than requested where a sequence ends or cycles.
     pub fn take(&mut self, calls: &Calls) -> Result<Vec<SequenceValues>, Lacking> {
         for (sequence, count) in calls {
             let is_enough = |held: &Held| {
@@ -126,8 +125,8 @@ impl Sequences {
         Ok(calls.iter().map(take).collect())
     }
 
-    /// Takes values for an evaluation, and tells whether they are all that it calls for; `None` if some
-    /// are to be set aside first.
+    /// Adds values to `draws`, and returns whether they cover all calls. Returns `None` if a reservation is
+    /// needed first.
     pub fn draw(&mut self, calls: &Calls, draws: &Draws) -> Option<bool> {
         let values = self.take(calls).ok()?;
         let mut all = values.iter().zip(calls);
@@ -136,7 +135,7 @@ impl Sequences {
         Some(is_enough)
     }
 
-    /// Takes back what a statement has not used, if nobody has taken what follows.
+    /// Takes back a statement's unused values, unless later values have been handed out.
     pub fn give_back(&mut self, values: &[SequenceValues]) {
         for unused in values.iter().filter(|unused| unused.left > 0) {
             let Some(held) = self.held.get_mut(&unused.sequence) else { continue };
@@ -148,7 +147,7 @@ impl Sequences {
         }
     }
 
-    /// How many values to set aside, if so many are wanted at least.
+    /// The size of the next reservation, which must cover `wanted` values.
     fn count_of(&self, sequence: u32, wanted: u64) -> u64 {
         if wanted == 0 {
             return 0; // It is only looked at.
@@ -156,7 +155,7 @@ impl Sequences {
         self.held.get(&sequence).map_or(VALUES_MIN, |held| held.next_count).max(wanted)
     }
 
-    /// Has values that were set aside.
+    /// Adds newly reserved values.
     fn fill(&mut self, values: SequenceValues, is_last: bool, of: (u32, u32)) {
         let held = self.held.entry(values.sequence).or_insert_with(|| Held {
             values: SequenceValues { left: 0, ..values.clone() },
@@ -178,7 +177,7 @@ impl Sequences {
         held.values = SequenceValues { next, left: left + values.left, is_called, ..values };
     }
 
-    /// Forgets all: others may have set values aside since, and changed sequences.
+    /// Drops all reservations, since another leader may have reserved values or altered sequences.
     pub fn forget(&mut self) {
         *self = Self::default();
     }
@@ -209,12 +208,12 @@ pub(super) fn see_sequences(
     Ok(None)
 }
 
-/// The number that follows some values.
+/// The value that follows a range.
 fn behind(values: &SequenceValues) -> i64 {
     values.next.wrapping_add(values.increment.wrapping_mul(values.left.cast_signed()))
 }
 
-/// What is told behind the last value of a sequence.
+/// The error for an exhausted sequence.
 fn used_up(name: &str, increment: i64, limit: i64) -> Error {
     let which = if increment > 0 { "maximum" } else { "minimum" };
     let message = format!("nextval: reached {which} value of sequence \"{name}\" ({limit})");
@@ -245,7 +244,7 @@ mod tests {
         assert_eq!(sequences.take(&vec![(7, 28)]), Err(Lacking { sequence: 7, count: 28 }));
         sequences.fill(values(33, 32), false, (7, 1));
         assert_eq!(sequences.take(&vec![(7, 28)]).unwrap(), [values(6, 28)]);
-        // Another leader has set some aside in between.
+        // Another leader has reserved values in between.
         sequences.fill(values(100, 1), false, (7, 1));
         assert_eq!(sequences.take(&vec![(7, 1)]).unwrap(), [values(100, 1)]);
     }
@@ -258,7 +257,7 @@ mod tests {
         let taken = sequences.take(&vec![(7, 5)]).unwrap();
         assert_eq!(taken, [SequenceValues { end, ..values(3, 1) }]);
         assert_eq!(sequences.take(&vec![(7, 5)]).unwrap()[0].left, 0);
-        // One that begins anew gives what there is, and then wants more to be set aside.
+        // A cycling sequence returns its remaining values, then needs a new reservation.
         let mut sequences = Sequences::default();
         sequences.fill(values(3, 1), true, (7, 1));
         assert_eq!(sequences.take(&vec![(7, 5)]).unwrap(), [values(3, 1)]);

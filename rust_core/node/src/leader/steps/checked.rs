@@ -1,4 +1,4 @@
-//! What a query wants to write, compared with what it saw: it is written, or the query runs again.
+//! Validation of a query's writes against the versions that it read. On a mismatch the query restarts.
 
 use phantom_base::Set;
 use phantom_sql::execute::{Seen, StoredRow, concurrent_update};
@@ -8,11 +8,11 @@ use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::commit::{bound_to, keyed};
 use crate::leader::{Context, GroupLeader, RequestId};
 
-/// A statement that scans and writes repeats at most so often; then 40001.
+/// The limit on restarts of a statement that scans and writes. Beyond it, the statement fails with 40001.
 pub const REPEATS_MAX: u32 = 50;
 
 impl GroupLeader {
-    /// What stands under the keys now is known: is it what the query saw?
+    /// Checks that the latched rows still have the versions that the query read, then writes or restarts.
     pub(in crate::leader) fn steps_checked(
         &mut self,
         context: &mut Context<'_>,
@@ -40,7 +40,7 @@ impl GroupLeader {
         let planned = job.planned.clone();
         let is_part = job.parked.is_some();
         let written = found.get(..compared(&finished.writes).count()).unwrap_or_default();
-        // It may have looked beyond the snapshot of its transaction.
+        // A second run may have read rows newer than the transaction's snapshot.
         let looks_again = job.looks_again();
         if looks_again && self.is_beyond_snapshot(request, written.iter().flatten()) {
             self.fail(context, request, concurrent_update());
@@ -61,8 +61,8 @@ impl GroupLeader {
         }
         let job = self.steps_job(request);
         let rows = std::mem::take(&mut job.held);
-        // A table whose rows have got a new rule must not change before that is committed.
-        // That rows are not there is known as long as their parents are locked.
+        // A table must not change until its new constraint is committed. The absence of child rows holds only
+        // while their parents stay locked.
         let locks_rows =
             !finished.locks.is_empty() || finished.looked_for_children || job.enforces();
         let (count, news) = (finished.count, finished.news.clone());
@@ -70,8 +70,8 @@ impl GroupLeader {
         self.write(context, request, &planned.tables, &finished.writes, answer);
     }
 
-    /// Whether nobody can have written what a statement has not seen that looked for rows under others: it has
-    /// their locks, and nothing was proposed between its read and these, or it had them before.
+    /// Whether a statement that searched for child rows cannot have missed any: either nothing was proposed
+    /// between its read and its locks on the parents, or it held the locks before it read.
     fn has_seen_all(&mut self, request: RequestId) -> bool {
         let (last, term) = (self.recent.last(), self.get(request).latched_in);
         let job = self.steps_job(request);
@@ -87,7 +87,7 @@ impl GroupLeader {
         false
     }
 
-    /// Runs a statement again under the locks that it has: children are looked for in what there is now.
+    /// Restarts a statement under the locks that it holds, to search the newest rows for children.
     fn look_again(&mut self, context: &mut Context<'_>, request: RequestId) {
         phantom_base::mark!("a_statement_looks_for_children_again");
         let job = self.steps_job(request);
@@ -105,8 +105,8 @@ impl GroupLeader {
         self.ask_barrier(context, request, Stage::Barrier);
     }
 
-    /// A statement that has looked for rows under others has no locks of the parts that it has written. It
-    /// takes its tables, as a change of their schema does, and begins again when it has them.
+    /// Locks a statement's tables as a schema change would, then restarts it. A search for child rows needs
+    /// this once the statement has written intents, because it no longer holds their row locks.
     fn take_tables(&mut self, context: &mut Context<'_>, request: RequestId) {
         let term = self.get(request).latched_in;
         let job = self.steps_job(request);
@@ -121,8 +121,8 @@ impl GroupLeader {
         }
     }
 
-    /// Lets go of the keys that a statement has locked and found no row under. Its next run may not want them,
-    /// and its transaction would keep others from inserting them.
+    /// Releases the locks on keys under which no row was found. The next run may not need them, and the
+    /// transaction would otherwise block inserts of those keys.
     pub(in crate::leader) fn leave_absent(
         &mut self,
         request: RequestId,
@@ -138,7 +138,7 @@ impl GroupLeader {
         self.freed.extend(self.admissions.release(owner, mark, &absent));
     }
 
-    /// How a statement that scans and writes goes on when a row is no longer what it saw.
+    /// Handles a row that changed after a statement scanned it: restarts, or fails with 40001.
     fn repeat(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = self.get(request);
         if active.scope.has_snapshot() {
@@ -155,7 +155,7 @@ impl GroupLeader {
         self.run_again(context, request);
     }
 
-    /// Runs a statement from its beginning, over what there is then.
+    /// Restarts a statement after a new barrier.
     pub(in crate::leader) fn run_again(&mut self, context: &mut Context<'_>, request: RequestId) {
         self.steps_job(request).reset();
         let active = self.get(request);
@@ -165,7 +165,7 @@ impl GroupLeader {
         self.give_up_intents(intents);
         let active = self.get(request);
         context.shared.repeats += 1;
-        // A transaction keeps what it has waited for: nobody changes that once more.
+        // An open transaction keeps the locks that it waited for, so those rows cannot change again.
         let has_tables = matches!(&active.job, Job::Steps(job) if job.takes_tables());
         if !active.scope.keeps() && !has_tables {
             self.release(request);

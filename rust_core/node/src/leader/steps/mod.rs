@@ -1,11 +1,11 @@
-//! Queries in steps: run on SQL workers, a budget at a time, their rows sent as the gateway takes
-//! them, their writes checked against what they saw.
+//! Queries that run in bounded steps on SQL workers. Rows are sent as the gateway consumes them, and writes
+//! are validated against the versions that the query read.
 //!
-//! A step that has used its budget up without a row queues for the next one by itself. Home, to the
-//! node's thread, come rows, which wait for credit there, and the end.
+//! A step that uses up its budget without producing a row requeues itself. Only rows and the final result
+//! return to the node's thread, where the query waits for flow control credit.
 //!
 //! ```text
-//! running  a query on its worker     checked  what it writes, compared; how it runs again
+//! running  a query on its worker     checked  validation of its writes, and restarts
 //! ```
 
 mod checked;
@@ -34,43 +34,43 @@ use running::PART_BYTES;
 pub use checked::REPEATS_MAX;
 pub use running::{Progress, Running, Stepped};
 
-/// A query with its values, and how far it is.
+/// A query with its parameters and its progress.
 pub struct StepsJob {
     planned: Arc<Planned>,
     parameters: Arc<[Datum]>,
     eval: EvalContext,
     hidden_keys: Vec<[u8; 12]>,
-    /// Whether its rows stay on this node.
+    /// Whether the gateway is on this node, so that rows need no encoding.
     is_local: bool,
     /// See `Query::defers`.
     defers: bool,
-    /// Between two steps.
+    /// The execution state, between two steps.
     parked: Option<Box<Running>>,
-    /// What it reads, while it runs.
+    /// The storage that the running query reads.
     storage: Option<Arc<GroupStorage>>,
-    /// RETURNING, until the commit.
+    /// RETURNING rows, held back until the commit.
     held: Vec<Rows>,
-    /// What it wants to write, once it is through, or a part of it before.
+    /// The writes to validate: all of them once the query has finished, or else one part.
     finished: Option<Arc<Finished>>,
-    /// What it read at.
+    /// The timestamp at which the query read.
     read_at: Timestamp,
-    /// The keys that it has held since before it read, where it runs again for what it has not seen.
+    /// In a second run, the keys that have been locked since before the read.
     held_since: Option<Held>,
-    /// Whether it takes its tables, for it has written too much to hold all of it.
+    /// Set if the query locks whole tables, because it has written too much to keep its row locks.
     tables_since: Option<Tables>,
-    /// How many times the values of its sequences it wants more, when it has used them up.
+    /// The multiplier for sequence values, doubled whenever the query runs out of them.
     values_factor: u64,
 }
 
 /// Keys that are locked, and the term in which they are.
 type Held = (Option<Term>, Set<Vec<u8>>);
 
-/// How far a statement is that takes its tables, and in which term.
+/// The progress of a statement that locks whole tables, with the term.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Tables {
-    /// It waits for them.
+    /// Waiting for the table locks.
     Wanted(Option<Term>),
-    /// It has had them since before it read.
+    /// The table locks have been held since before the read.
     Had(Option<Term>),
 }
 
@@ -100,28 +100,28 @@ impl StepsJob {
         }
     }
 
-    /// The values that it wants beside those that it has: more each time.
+    /// The additional sequence values to request. The counts grow with each restart.
     pub fn calls(&self) -> Calls {
         let calls = self.planned.sequences.iter();
         calls.map(|(of, count)| (*of, u64::from(*count) * self.values_factor)).collect()
     }
 
-    /// Has more values from its next run on.
+    /// Adds sequence values for the next run.
     pub fn draw_also(&mut self, values: Vec<SequenceValues>) {
         self.eval.draws.add(values);
     }
 
-    /// Its tables.
+    /// The tables that the plan is bound to.
     pub fn tables(&self) -> &[Arc<Table>] {
         &self.planned.tables
     }
 
-    /// Its plan.
+    /// The query's plan.
     pub fn planned(&self) -> &Planned {
         &self.planned
     }
 
-    /// Everything that it may read: whole tables.
+    /// One span over all tables that the query may read.
     pub fn reads(&self) -> Reads {
         let relations = self.planned.tables.iter().map(|table| relation_of(table));
         let mut relations: Vec<_> = relations.collect();
@@ -132,17 +132,17 @@ impl StepsJob {
         }
     }
 
-    /// Whether it makes a new rule hold of rows.
+    /// Whether the query enforces a new constraint or index on existing rows.
     fn enforces(&self) -> bool {
         matches!(self.planned.query.command, Command::Enforce(_))
     }
 
-    /// The rows that it wants to lock and not to write, once it is through.
+    /// The rows that the finished query locks without writing them.
     pub fn locks(&self) -> &[LockedRow] {
         self.finished.as_ref().map_or(&[], |finished| &finished.locks)
     }
 
-    /// Whole keys of its writes, in their order, then those of what it locks; and how it holds them.
+    /// The full keys of the query's writes, in order, then those of its row locks, each with its lock mode.
     pub fn latched_keys(&self) -> Vec<(Vec<u8>, Mode)> {
         let writes = self.finished.as_ref().map_or(&[][..], |finished| &finished.writes);
         let writes = writes.iter().zip(write_modes(self.tables(), writes));
@@ -152,7 +152,7 @@ impl StepsJob {
         writes.map(|(write, mode)| (whole_key(write), mode)).chain(locks).collect()
     }
 
-    /// Takes back rows that a commit was to release.
+    /// Takes back the RETURNING rows of a commit that was postponed.
     pub fn hold_again(&mut self, rows: Vec<Rows>) {
         self.held = rows;
     }
@@ -162,12 +162,12 @@ impl StepsJob {
         self.held_since.is_some() || matches!(self.tables_since, Some(Tables::Had(_)))
     }
 
-    /// Whether it has its tables to itself, or wants them so.
+    /// Whether the query holds or waits for exclusive locks on its tables.
     pub fn takes_tables(&self) -> bool {
         self.tables_since.is_some()
     }
 
-    /// Forgets a run, to begin again.
+    /// Discards the state of a run before a restart.
     fn reset(&mut self) {
         self.held_since = None;
         self.parked = None;
@@ -199,7 +199,7 @@ impl GroupLeader {
         let (memory, clock) = (context.shared.memory.clone(), context.shared.clock.clone());
         let active = self.get(request);
         let known = match &active.job {
-            // One table leaves nothing to choose.
+            // With one table there is no join order to choose.
             Job::Steps(job) if job.tables().len() > 1 || job.planned.query.analysis.is_some() => {
                 context.shared.catalog.known(job.tables(), &active.overlay)
             }
@@ -254,18 +254,18 @@ impl GroupLeader {
         self.give(context, request, Task::Step(running));
     }
 
-    /// What there is now beside the snapshot that a request reads, if it reads one.
+    /// A view of the newest rows, if the request reads at an older snapshot.
     fn newest_view(&mut self, context: &Context<'_>, request: RequestId) -> Option<View> {
         let group = self.group;
         let active = self.get(request);
         active.scope.read_ts?;
-        // What is open now is waited for when the rows are compared.
+        // Open intents are waited for later, when the rows are validated.
         let (sight, _) = context.shared.horizon.newest(group, &active.scope.intents);
         let newest = Reader::newest(Arc::clone(&context.shared.engine), sight);
         Some(View::new(newest, &active.overlay))
     }
 
-    /// A part of what a query writes is in its group: it goes on.
+    /// Resumes a query after a part of its writes has been stored.
     pub(super) fn part_written(&mut self, context: &mut Context<'_>, request: RequestId) {
         let job = self.steps_job(request);
         job.finished = None;
@@ -283,7 +283,7 @@ impl GroupLeader {
         self.give(context, request, Task::Step(running));
     }
 
-    /// A gateway has taken rows.
+    /// Adds flow control credit, and resumes the query if it was waiting for some.
     pub(super) fn credit(&mut self, context: &mut Context<'_>, origin: super::Origin, bytes: u64) {
         let Some(request) = self.by_origin.get(&origin).copied() else { return };
         let active = self.get(request);
@@ -314,7 +314,7 @@ impl GroupLeader {
                 );
             }
             Ok(Progress::Done(finished)) => {
-                // What it held is the request's from here on.
+                // From here on, the request accounts for the memory that the query held.
                 drop(stepped.running);
                 self.steps_job(request).storage = None;
                 self.steps_done(context, request, finished);
@@ -351,8 +351,8 @@ impl GroupLeader {
         let bytes_max = context.shared.memory.bytes;
         let job = self.steps_job(request);
         if job.planned.takes_locks() || !job.planned.sequences.is_empty() {
-            // None of it may leave before the commit, before its rows are locked, or while it may have to
-            // begin again for want of values.
+            // Hold rows back until the commit, until they are locked, or while the query may still restart
+            // for lack of sequence values.
             let bytes = rows.iter().map(Rows::size_bytes).sum();
             job.held.extend(rows);
             let held = &mut self.get(request).held;
@@ -384,7 +384,7 @@ impl GroupLeader {
         let job = self.steps_job(request);
         let is_nothing = finished.writes.is_empty() && finished.locks.is_empty();
         if is_nothing && !has_intents && !job.enforces() {
-            // Its barrier has proven what it saw.
+            // The query's barrier has already confirmed its reads.
             let rows = std::mem::take(&mut job.held);
             let Finished { count, news, .. } = finished;
             let answer = Answer { rows, count, news, ..Answer::default() };
@@ -394,7 +394,7 @@ impl GroupLeader {
         self.has_writes(context, request, finished);
     }
 
-    /// Locks what a query wants to write, all of it or a part, before it is compared.
+    /// Latches a query's writes, or a part of them, so that they can be validated.
     fn has_writes(&mut self, context: &mut Context<'_>, request: RequestId, finished: Finished) {
         let row = |write: &RowWrite| write.row.as_ref().map_or(0, Vec::len);
         let written: usize = finished.writes.iter().map(|write| write.key.len() + row(write)).sum();
@@ -430,7 +430,7 @@ pub fn write_modes<'a>(
     })
 }
 
-/// Writes that are latched and looked up: others are of a row that is among them.
+/// The writes that are latched and validated. The others are covered by the write of their row.
 fn compared(writes: &[RowWrite]) -> impl Iterator<Item = &RowWrite> {
     writes.iter().filter(|write| write.seen != Seen::Covered)
 }

@@ -1,4 +1,4 @@
-//! A query on its worker: a step at a time, and what that comes home with.
+//! Execution of a query on a worker, one step at a time.
 
 use phantom_base::Result;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
@@ -11,24 +11,24 @@ use crate::leader::turns::cancelled;
 use crate::leader::work::Rows;
 use phantom_sql::execute::Storage;
 
-/// So much of what a statement writes is handed over at once, in bytes: the node's thread locks and
-/// compares it in some milliseconds.
+/// The size of one part of a statement's writes, in bytes. The node's thread can lock and validate that
+/// much in a few milliseconds.
 pub(super) const PART_BYTES: usize = 512 << 10;
 
-/// A query that runs.
+/// The execution state of a query.
 pub struct Running {
-    /// Run on its snapshot before the first step.
+    /// A check to run on the snapshot before the first step.
     pub(super) check: Option<(StorageCheck, Reader)>,
-    /// Until the first step makes it a fragment.
+    /// The input from which the first step builds `fragment`.
     pub(super) input: Option<Box<FragmentInput>>,
     pub(super) fragment: Option<Box<Fragment>>,
-    /// What it writes and has not handed over, once that is too much for its gateway.
+    /// Writes still to be handed over in parts, when they are too large to buffer at the gateway.
     pub(super) writes: std::vec::IntoIter<RowWrite>,
-    /// What else it has come to.
+    /// The rest of the result, held until all writes are handed over.
     pub(super) finished: Option<Finished>,
     pub(super) storage: Arc<dyn Storage>,
     pub(super) budget: StepBudget,
-    /// How much it writes before it hands that over in parts, in bytes.
+    /// The size in bytes beyond which writes are handed over in parts.
     pub(super) intents_from_bytes: usize,
     /// The size of those parts.
     pub(super) part_bytes: usize,
@@ -36,11 +36,11 @@ pub struct Running {
     pub(super) is_cancelled: Arc<AtomicBool>,
 }
 
-/// A query that has come home from its worker.
+/// A query returned by a worker after a step.
 pub struct Stepped {
     /// The query.
     pub running: Box<Running>,
-    /// What its step has come to.
+    /// The result of the step.
     pub result: Result<Progress>,
 }
 
@@ -48,9 +48,9 @@ pub struct Stepped {
 pub enum Progress {
     /// Rows to return.
     Rows(Vec<Rows>),
-    /// Some of what it writes.
+    /// A part of the query's writes.
     Writes(Vec<RowWrite>),
-    /// Its end.
+    /// The query has finished.
     Done(Finished),
 }
 
@@ -78,7 +78,7 @@ impl Running {
         })
     }
 
-    /// Takes a step, on a worker; itself if that has come to nothing yet.
+    /// Runs one step on a worker. Returns the query as `Err` if the budget ran out before any result.
     pub fn step(mut self: Box<Self>) -> std::result::Result<Stepped, Box<Self>> {
         let progress = if self.is_cancelled.load(Ordering::Relaxed) {
             Err(cancelled())
@@ -123,7 +123,7 @@ impl Running {
         })
     }
 
-    /// The next of what it hands over: a part of its writes, or its end.
+    /// The next part of the writes or, after the last part, the final result.
     fn next_part(&mut self) -> Option<Progress> {
         if self.writes.as_slice().is_empty() {
             return self.finished.take().map(Progress::Done);

@@ -1,11 +1,11 @@
-//! Advisory locks: keys of a relation without rows, locked by whoever means something by them.
+//! Advisory locks: locks on keys of a relation that has no rows. The application defines their meaning.
 //!
-//! - Those of a transaction go with it. Those of a session belong to one of their own, which is known here
-//!   like any other: its gateway ends it, or the end of the link to that.
-//! - Who holds a lock counts on being alone. So each statement of a session that has some says where they
-//!   are (`Held`), and does not run where they are not: they went with a leader or a link, and others may
-//!   have them by now. What was proposed in the term of the lock stands before whatever the next holder sees.
-//! - A lock is only told to be held after a barrier: a deposed leader gives none.
+//! - Transaction-level locks end with their transaction. Session-level locks belong to a separate
+//!   transaction, which is registered like any other and is ended by its gateway or by the loss of the link.
+//! - A holder relies on mutual exclusion, but a leader change or a broken link drops its locks, and others
+//!   may then take them. Every statement of such a session therefore names its locks (`Held`) and is refused
+//!   if they are gone. Entries proposed in the lock's term precede everything that the next holder sees.
+//! - A lock is reported as granted only after a barrier, so a deposed leader grants none.
 
 use phantom_base::{Error, Map, Severity, sqlstate};
 use phantom_mvcc::Mode;
@@ -17,11 +17,11 @@ use crate::leader::work::{Advisory, AdvisoryAsk, Held, Shown};
 use crate::leader::{Context, GroupLeader, RequestId};
 use crate::replication::entry::TxnId;
 
-/// So many locks are shown at once.
+/// The limit on the number of locks in one listing.
 const SHOWN_MAX: usize = 10_000;
 
 impl GroupLeader {
-    /// Whether a session has the advisory locks here that it counts on.
+    /// Whether this leader still has the advisory locks that a session claims to hold.
     pub(in crate::leader) fn has_locks_of(&self, held: Option<Held>) -> bool {
         held.is_none_or(|Held { txn, grant }| {
             let transaction = self.transactions.get(&txn);
@@ -30,7 +30,8 @@ impl GroupLeader {
         })
     }
 
-    /// Lets what a session has locked be in no way of what it wants to lock now; whether that is an advisory lock.
+    /// Links a request's lock owner to its session's other owner, so that the session cannot block itself.
+    /// Returns whether the request is for advisory locks.
     pub(in crate::leader) fn accompany(&mut self, request: RequestId) -> bool {
         let active = self.get(request);
         let (owner, held) = (active.scope.owner, active.scope.held);
@@ -45,7 +46,7 @@ impl GroupLeader {
         is_advisory
     }
 
-    /// Does what is asked about advisory locks.
+    /// Takes or releases advisory locks as a request specifies.
     pub(in crate::leader) fn advise(&mut self, context: &mut Context<'_>, request: RequestId) {
         let term = self.term;
         let active = self.get(request);
@@ -68,7 +69,7 @@ impl GroupLeader {
         }
     }
 
-    /// Tells a session what has come of it, once it is certain that this node leads.
+    /// Replies to an advisory lock request, after a barrier has confirmed that this node leads.
     pub(in crate::leader) fn advised(
         &mut self,
         context: &mut Context<'_>,
@@ -104,7 +105,7 @@ impl GroupLeader {
         active.chain(self.transactions.values().map(|it| (it.owner, it.pid))).collect()
     }
 
-    /// All advisory locks, those on schemas, and those on rows for which somebody waits.
+    /// Lists all advisory and schema locks, and the row locks that have waiters.
     pub(in crate::leader) fn shown_locks(&self) -> Vec<(Vec<u8>, u64)> {
         let schemas = RelationId::schema(RelationId::ADVISORY.set);
         let pids = self.pids();
@@ -120,7 +121,7 @@ impl GroupLeader {
         shown.collect()
     }
 
-    /// A transaction that goes on gives locks back.
+    /// Releases or downgrades advisory locks of an open transaction.
     pub(in crate::leader) fn leave_locks(&mut self, txn: TxnId, locks: &[(Vec<u8>, Option<Mode>)]) {
         if let Some(owner) = self.transactions.get(&txn).map(|transaction| transaction.owner) {
             self.lower(owner, locks);
@@ -138,8 +139,8 @@ impl GroupLeader {
     }
 }
 
-/// A session's advisory locks have gone with their leader or with the way to it: so does the session, as it
-/// would if its server had failed.
+/// The fatal error for a session whose advisory locks were lost with their leader or the link to it. The
+/// session ends, as it would if a single server had failed.
 pub fn lost_advisory_locks() -> Error {
     let message = "terminating connection because its advisory locks were lost";
     Error::new(sqlstate::ADMIN_SHUTDOWN, message)

@@ -1,37 +1,37 @@
-//! Which transactions have committed of late, as the log says: so that a gateway whose leader was lost can find out
-//! whether its transaction was committed.
+//! A record of recent commits, from which a gateway learns the outcome of a transaction whose leader was
+//! lost.
 //!
-//! Each replica remembers by itself what it applies, and a new leader has applied all that its predecessors have
-//! committed before it answers. Who is not remembered has not committed, and never will, if what would have committed
-//! it is remembered still.
+//! Each replica records the commits that it applies, and a new leader answers only after applying all entries
+//! of its predecessors. A transaction that is missing from the record has not committed and never will,
+//! provided that the record reaches back to the transaction's start.
 
 use phantom_base::sync::Mutex;
 use phantom_base::{GroupId, Map, Timestamp, mutant};
 
 use crate::replication::entry::TxnId;
 
-/// A generation is forgotten two of these after it has begun, in milliseconds.
+/// The length of a generation, in milliseconds. Two generations are kept.
 const GENERATION_MS: u64 = 20_000;
-/// How many transactions one has at most.
+/// The limit on transactions in one generation.
 const COUNT_MAX: usize = 100_000;
-/// How far apart the clocks of nodes may be, in milliseconds: it is by them that transactions begin.
+/// The clock skew allowed for, in milliseconds. A transaction's start time comes from its gateway's clock.
 const APART_MS: u64 = 1_000;
 
-/// What has become of a transaction.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// It committed then.
+    /// Committed at this timestamp.
     Committed(Timestamp),
-    /// It has not committed.
+    /// Not committed.
     Not,
-    /// It is too long ago.
+    /// The transaction is older than the record.
     Unknown,
 }
 
 /// The commits of one group, in two generations.
 #[derive(Debug, Default)]
 struct Recent {
-    /// All that have committed later are remembered.
+    /// The record is complete for commits after this timestamp.
     from: Timestamp,
     older: Map<TxnId, Timestamp>,
     newer: Map<TxnId, Timestamp>,
@@ -39,17 +39,17 @@ struct Recent {
     began: Timestamp,
 }
 
-/// Transactions that have committed of late, by their group.
+/// Recently committed transactions, by group.
 #[derive(Debug, Default)]
 pub struct Commits(Mutex<Map<GroupId, Recent>>);
 
 impl Commits {
-    /// Of a group nothing is remembered up to `from`.
+    /// Starts an empty record for a group. Commits up to `from` are unknown.
     pub fn begin(&self, group: GroupId, from: Timestamp) {
         self.0.lock().insert(group, Recent { from, began: from, ..Recent::default() });
     }
 
-    /// A transaction has committed.
+    /// Records a commit.
     pub fn add(&self, group: GroupId, txn: TxnId, at: Timestamp) {
         let mut groups = self.0.lock();
         let recent = groups.entry(group).or_default();
@@ -62,7 +62,7 @@ impl Commits {
         recent.newer.insert(txn, at);
     }
 
-    /// What has become of a transaction that is under way no more.
+    /// Looks up the outcome of a transaction that is no longer in progress.
     pub fn ended(&self, group: GroupId, txn: TxnId) -> Ended {
         let groups = self.0.lock();
         let Some(recent) = groups.get(&group) else { return Ended::Not };

@@ -1,15 +1,15 @@
-//! Transactions that write more than one entry holds: intents (`phantom_mvcc::intents`).
+//! Transactions too large for one log entry, which write intents (`phantom_mvcc::intents`).
 //!
-//! Up to a bound a transaction's rows lie at its gateway and commit in one entry. What a statement writes
-//! beyond it goes into the group at once, some at a time, each entry under a timestamp of its own. The
-//! commit is one entry again, and names the timestamps.
+//! Up to a size limit, a transaction's writes are buffered at its gateway and commit in one entry. Writes
+//! beyond the limit go into the group at once as uncommitted intents, in several entries with a timestamp
+//! each. The commit is still a single entry, which lists those timestamps.
 //!
-//! - Rows are locked while their entry is under way; then their intents keep others off. Who finds some
-//!   waits for the transaction, as for its locks.
-//! - What a statement has written when it fails or begins again is given up. So is what a transaction
-//!   leaves behind: it is aborted here at once, and in the log as soon as that takes it.
-//! - They live no longer than a leadership: only the leader in whose term they were written commits them.
-//!   The next one aborts whatever it finds open before it lets anybody write.
+//! - Rows are locked while their entry is in flight; afterwards the intents exclude other writers. A
+//!   writer that finds an intent waits for its transaction, as it would for a lock.
+//! - The intents of a statement that fails or restarts are abandoned, as are those of a transaction that
+//!   ends without a commit. They are aborted in memory at once, and in the log as soon as possible.
+//! - Only the leader of the term in which intents were written commits them. The next leader aborts all
+//!   open intents, except those of prepared parts, before it admits a write.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Set, Timestamp, mutant};
@@ -31,31 +31,32 @@ use crate::leader::work::{Fragment, ShardWork, Verdict};
 use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};
 use crate::replication::entry::{BoundTable, NewEntry, TxnId};
 
-/// Intents that nobody commits any more.
+/// Abandoned intents, by the progress of their abort.
 #[derive(Debug, Default)]
 pub(in crate::leader) struct GivenUp {
-    /// Not yet aborted here.
+    /// Not yet aborted in memory.
     new: Vec<Timestamp>,
-    /// Aborted here and not in the log.
+    /// Aborted in memory, but not in the log.
     unlogged: Vec<Timestamp>,
-    /// Those of the entry that is under way.
+    /// Listed in the abort entry that is in flight.
     proposed: Vec<Timestamp>,
 }
 
-/// What is locked for as long as intents are open.
+/// The key that a transaction locks while its intents at `at` are open, so that others can wait for them.
 pub(super) fn key_of_intents(at: Timestamp) -> Vec<u8> {
     RelationId::INTENTS.key(&at.0.to_be_bytes())
 }
 
 impl GroupLeader {
-    /// Whether a transaction has intents that this leader does not know: its leader was lost.
+    /// Whether a transaction lists intents that this leader does not know, as after a leader change.
     pub(in crate::leader) fn has_lost_intents(&self, fragment: &Fragment) -> bool {
         let known = self.transactions.get(&fragment.txn).map(|transaction| &transaction.intents);
         let is_known = |at: &u64| known.is_some_and(|known| known.contains(&Timestamp(*at)));
         !fragment.intents.iter().all(is_known) && !mutant!("lost_intents_trusted")
     }
 
-    /// The intents of a transaction that commits, which are `wanted`; the others were taken back.
+    /// Removes and returns the intents that a commit lists in `wanted`. The others were rolled back and
+    /// are abandoned.
     pub(in crate::leader) fn take_intents(&mut self, txn: TxnId, wanted: &[u64]) -> Vec<Timestamp> {
         let transaction = self.transactions.get_mut(&txn);
         let all = transaction.map(|it| std::mem::take(&mut it.intents)).unwrap_or_default();
@@ -65,7 +66,7 @@ impl GroupLeader {
         commits
     }
 
-    /// A statement has ended well whose transaction goes on: the intents are that one's from now on.
+    /// Hands the intents of a successful statement to its open transaction, and returns them.
     pub(in crate::leader) fn keep_intents(&mut self, request: RequestId) -> Vec<Timestamp> {
         let active = self.get(request);
         if !active.scope.keeps() {
@@ -78,7 +79,7 @@ impl GroupLeader {
         intents
     }
 
-    /// Whether a statement's rows are too much to go home to its gateway.
+    /// Whether a statement's writes are too large to buffer at the gateway and must become intents.
     pub(in crate::leader) fn writes_intents(
         &mut self,
         context: &Context<'_>,
@@ -90,7 +91,7 @@ impl GroupLeader {
             && active.scope.has_snapshot()
             && !job.is_insert()
         {
-            // What it has seen is compared when it commits, and intents are not.
+            // Its row versions must be validated at commit, which does not happen for intents.
             return false;
         }
         let before = active.overlay.size_bytes();
@@ -98,8 +99,8 @@ impl GroupLeader {
         all > context.shared.intents_from_bytes
     }
 
-    /// Writes rows that a request holds the latches of, and that are what it takes them for. Then the
-    /// statement is answered, or goes on if it has more.
+    /// Proposes latched and validated writes as intents. Afterwards the request is answered with `then`,
+    /// or continues if that is `None`.
     pub(in crate::leader) fn write_intents<'a>(
         &mut self,
         context: &mut Context<'_>,
@@ -114,7 +115,7 @@ impl GroupLeader {
         if let Err(error) = self.check_schema(context.shared, request, tables) {
             return self.prove(context, request, true, Err(error));
         }
-        // Even beside prepared parts, which commit at odd timestamps.
+        // While parts are prepared, use an even timestamp: they commit at odd ones.
         let at = if self.shards.prepared.is_empty() {
             context.replica.tick()
         } else {
@@ -127,7 +128,7 @@ impl GroupLeader {
         let group = self.group;
         let active = self.get(request);
         let (txn, owner) = (active.scope.txn, active.scope.owner);
-        // Over a row that lies at the gateway nobody would see an intent.
+        // A row buffered at the gateway would hide an intent, so writes over such rows are buffered too.
         let (at_home, new): (Vec<_>, Vec<_>) =
             writes.partition(|(key, ..)| active.overlay.get(key).is_some());
         let is_removal = at_home.iter().chain(&new).all(|(_, row, _)| row.is_none());
@@ -162,7 +163,7 @@ impl GroupLeader {
         context.effects.push_back(Effect::Propose(group, request, entry));
     }
 
-    /// An entry of intents has come to its end: they keep others off its rows now.
+    /// Handles the outcome of an intents entry. Once it is committed, the intents replace the row locks.
     pub(in crate::leader) fn intents_written(
         &mut self,
         context: &mut Context<'_>,
@@ -171,7 +172,7 @@ impl GroupLeader {
         outcome: Outcome,
     ) {
         if outcome != Outcome::Committed || !self.is_in_its_term(request) {
-            // Nobody has seen any of it, and nobody will.
+            // The intents were never visible and will never commit, so a retry is safe.
             return self.outlived(context, request);
         }
         let active = self.get(request);
@@ -186,7 +187,7 @@ impl GroupLeader {
         }
     }
 
-    /// Those of open intents that a request must not write over.
+    /// Filters `open` down to the intents of other transactions, which the request must not overwrite.
     pub(in crate::leader) fn of_others(
         &self,
         request: RequestId,
@@ -202,8 +203,8 @@ impl GroupLeader {
         open
     }
 
-    /// A request wants rows that others have written and not committed: it lets go what it has locked, and
-    /// waits for them.
+    /// Makes a request wait for another transaction's intents on its rows, after releasing its own
+    /// latches.
     pub(in crate::leader) fn wait_for_intents(
         &mut self,
         context: &mut Context<'_>,
@@ -215,7 +216,7 @@ impl GroupLeader {
         }
         let active = self.get(request);
         if let Job::Commit(_) = active.job {
-            // It has had the lock of that row, and has lost it.
+            // The transaction held this row's lock and has lost it.
             return self.fail(context, request, concurrent_update());
         }
         if let Job::Shard(ShardWork::Apply(_, false)) = active.job {
@@ -230,14 +231,14 @@ impl GroupLeader {
         keys.sort_unstable();
         self.freed.extend(self.admissions.release(owner, mark, &keys));
         match self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::KeyShare)]) {
-            // They have been committed or given up meanwhile.
+            // The intents have been committed or aborted meanwhile.
             Asked::Held => self.freed.push_back(request),
             Asked::Waits => self.begin_to_wait(context, request),
             Asked::Deadlock => self.fail(context, request, deadlock()),
         }
     }
 
-    /// Whose intents a request has waited for is through: it asks for its rows anew.
+    /// Requests a write's latches again after the intents that it waited for were committed or aborted.
     pub(in crate::leader) fn has_waited(
         &mut self,
         context: &mut Context<'_>,
@@ -251,7 +252,7 @@ impl GroupLeader {
         self.latch(context, request);
     }
 
-    /// The table of which a request wants rows at once or not at all.
+    /// The name of the table whose rows the request locks with NOWAIT, if any.
     fn will_not_wait(&self, request: RequestId) -> Option<String> {
         match &self.active.get(&request)?.job {
             Job::Point(job) => {
@@ -269,7 +270,7 @@ impl GroupLeader {
         }
     }
 
-    /// Nobody commits these any more.
+    /// Queues intents to be aborted.
     pub(in crate::leader) fn give_up_intents(
         &mut self,
         intents: impl IntoIterator<Item = Timestamp>,
@@ -279,7 +280,7 @@ impl GroupLeader {
         }
     }
 
-    /// Gives up the intents that former leaders have left open, except those of `prepared` parts.
+    /// Abandons the intents that former leaders left open, except those of `prepared` parts.
     pub(in crate::leader) fn give_up_open_intents(
         &mut self,
         context: &Context<'_>,
@@ -289,12 +290,12 @@ impl GroupLeader {
         self.give_up_intents(open.into_iter().filter(|at| !prepared.contains(at)));
     }
 
-    /// Another leader decides what becomes of them.
+    /// Drops the queue of aborts when leadership is lost. The next leader resolves those intents.
     pub(in crate::leader) fn forget_given_up(&mut self) {
         self.given_up = GivenUp::default();
     }
 
-    /// Aborts what was given up, before anybody looks at rows that it may be over.
+    /// Aborts abandoned intents. Must run before any request reads rows that they may cover.
     pub(in crate::leader) fn abort_intents(&mut self, context: &mut Context<'_>) {
         if self.given_up.new.is_empty() {
             return;
@@ -323,7 +324,7 @@ impl GroupLeader {
         context.effects.push_back(Effect::Propose(group, ABORTS, entry));
     }
 
-    /// The log has taken aborts, or has not: then they go along with the next ones.
+    /// Handles the outcome of an abort entry. Aborts that were not logged join the next such entry.
     pub(in crate::leader) fn aborts_ended(&mut self, context: &mut Context<'_>, are_logged: bool) {
         let proposed = std::mem::take(&mut self.given_up.proposed);
         if are_logged {

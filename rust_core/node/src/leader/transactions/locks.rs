@@ -1,5 +1,4 @@
-//! Row locks: the modes in which statements want them, rows that they do not wait for, and how long they
-//! wait for the others.
+//! Row locks: lock modes, NOWAIT and SKIP LOCKED, and lock timeouts.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Nanos, sqlstate};
@@ -12,10 +11,10 @@ use crate::leader::active::{Job, Stage};
 use crate::leader::storage::{TakenRows, relation_of, whole_key_of};
 use crate::leader::{Context, GroupLeader, RequestId};
 
-/// What a row lock takes while it is held, about.
+/// The approximate memory of one held row lock, in bytes.
 pub const LOCK_BYTES: usize = 256;
 
-/// The mode of a lock that a statement asks for.
+/// The lock mode for a locking clause.
 pub fn mode_of(strength: LockStrength) -> Mode {
     match strength {
         LockStrength::KeyShare => Mode::KeyShare,
@@ -25,13 +24,14 @@ pub fn mode_of(strength: LockStrength) -> Mode {
     }
 }
 
-/// The mode of a lock on a row that is written: one that only changes keeps its key.
+/// The lock mode for a write. An update keeps the row's key, so it needs less than an insert or delete.
 pub fn mode_of_write(was_there: bool, is_there: bool) -> Mode {
     if was_there && is_there { Mode::NoKeyUpdate } else { Mode::Update }
 }
 
 impl GroupLeader {
-    /// A row that a request wants to lock without waiting for it, and that others have.
+    /// Finds a row that the request locks with NOWAIT or SKIP LOCKED and that another transaction holds.
+    /// Returns the wait policy and the table.
     pub(in crate::leader) fn taken_row(
         &self,
         request: RequestId,
@@ -57,7 +57,7 @@ impl GroupLeader {
         }
     }
 
-    /// The rows that others have locked and a statement passes over.
+    /// The rows locked by other transactions in the tables that a statement reads with SKIP LOCKED.
     pub(in crate::leader) fn taken_rows(&self, request: RequestId, planned: &Planned) -> TakenRows {
         let owner = self.active.get(&request).map_or(request, |active| active.scope.owner);
         let skips = planned.locks.iter().filter(|lock| lock.taken == WhenTaken::Skip);
@@ -69,7 +69,7 @@ impl GroupLeader {
         taken
     }
 
-    /// A request waits for locks from now on, as long as its session lets it.
+    /// Starts a lock wait: arms deadlock detection and the session's lock timeout.
     pub(in crate::leader) fn begin_to_wait(&mut self, context: &Context<'_>, request: RequestId) {
         self.watch_wait(context, request);
         let active = self.active.get_mut(&request).expect("a request in hand is active");
@@ -81,7 +81,7 @@ impl GroupLeader {
         }
     }
 
-    /// Ends requests that have waited for locks as long as they may.
+    /// Fails the requests whose lock timeout has expired.
     pub(in crate::leader) fn look_at_time(&mut self, context: &mut Context<'_>, now: Nanos) {
         while let Some((until, request)) = self.deadlines.first().copied() {
             if now < until {
@@ -101,20 +101,21 @@ impl GroupLeader {
         }
     }
 
-    /// When the first of those that wait for locks gives up.
+    /// The next time at which the leader needs `Input::Time`, for a lock timeout or for work that spans
+    /// groups.
     pub fn next_deadline(&self) -> Option<Nanos> {
         let first = self.deadlines.first().map(|(until, _)| *until);
         first.into_iter().chain(self.shards.next_deadline()).min()
     }
 }
 
-/// Others have a row that a statement does not want to wait for.
+/// The error for a row lock that NOWAIT could not get.
 pub fn not_available(table: &str) -> Error {
     let message = format!("could not obtain lock on row in relation \"{table}\"");
     Error::new(sqlstate::LOCK_NOT_AVAILABLE, message)
 }
 
-/// A transaction has locked rows that it did not write, and their leader has forgotten it.
+/// The error for a transaction whose locks on rows that it did not write were lost at the leader.
 pub fn lost_locks() -> Error {
     let message = "could not serialize access: row locks of the transaction were lost";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)

@@ -1,14 +1,13 @@
-//! Transactions of several statements, as a leader knows them: who holds their locks, which snapshot
-//! they read, what serializable ones have read.
+//! The leader's state for transactions of several statements: locks, snapshots and serializable read sets.
 //!
-//! All of it may be lost with the leadership. Their gateways have what they wrote, each row with the
-//! version that it was written over, and a commit compares those: a lock that was lost costs a
-//! transaction at most its life (40001).
+//! All of this state may be lost at a leader change. The gateway buffers each written row with the version
+//! that it replaces, and the commit validates those versions. A lost lock therefore at worst aborts the
+//! transaction (40001).
 //!
-//! - A transaction is known here from its first statement that locks anything or needs a snapshot, until
-//!   its commit has ended, its gateway says so, or the link to that is gone.
-//! - What a serializable transaction has read is compared, when it commits, with all that was proposed
-//!   since its snapshot (`Recent`).
+//! - A transaction is registered by its first statement that takes a lock or needs a snapshot. It is removed
+//!   when its commit ends, its gateway ends it, or the link to the gateway closes.
+//! - At commit, a serializable transaction's reads are checked against all writes proposed since its snapshot
+//!   (`Recent`).
 
 pub mod advisory;
 pub mod commits;
@@ -34,41 +33,41 @@ use intents::key_of_intents;
 pub(super) use reads::ReadSet;
 pub(super) use recent::Recent;
 
-/// Locks are owned under the number of a transaction's first request with this bit: a statement may read again
-/// while it holds some.
+/// Set in the id of a transaction's first request to form its lock owner. The two ids must differ because a
+/// statement may read again while it holds locks.
 pub(super) const OWNERS: Owner = 1 << 61;
 
-/// A transaction that goes on.
+/// An open transaction.
 pub(super) struct Transaction {
     owner: Owner,
     /// The pid of its session.
     pid: u32,
     gateway: NodeId,
-    /// Its statements, and how much it had locked when each began. Of those that have locked nothing only the
-    /// latest is here.
+    /// Each statement's flow, with the number of locks held when it began. Of the statements that took no
+    /// lock, only the latest is listed.
     marks: Vec<(FlowId, usize)>,
-    /// Keeps the versions of its snapshot.
+    /// Pins the versions of the snapshot against garbage collection.
     snapshot: Option<Reading>,
     /// The timestamp of its snapshot, once it has one.
     read_ts: Option<Timestamp>,
-    /// Whether what it has read must still stand when it commits.
+    /// Whether the commit must validate the reads.
     is_serializable: bool,
     pub(super) reads: ReadSet,
-    /// What it has written that is too much for its gateway.
+    /// The timestamps of its intents: writes too large to buffer at the gateway.
     intents: Set<Timestamp>,
-    /// What else it has written, where its gateway is another node and need not send it again.
+    /// A copy of its buffered writes, so that a remote gateway need not send them again.
     written: Option<Arc<Overlay>>,
     memory: Share,
-    /// For what it has locked.
+    /// Memory charged for its locks.
     locked: Share,
-    /// It has read at a leader of the past, and what is not known here.
+    /// Whether it read under a former leader, so that its read set here is incomplete.
     has_former_reads: bool,
-    /// Its commit is under way, and ends it.
+    /// Whether its commit is in progress. The commit then removes it.
     is_ending: bool,
 }
 
 impl Transaction {
-    /// One of a gateway, with locks under a number of its own.
+    /// Creates a transaction whose locks belong to the scope's owner.
     fn new(scope: &Scope, gateway: NodeId, visit: Visit) -> Self {
         let (owner, level) = (scope.owner, scope.level);
         let has_former_reads =
@@ -92,30 +91,30 @@ impl Transaction {
     }
 }
 
-/// What a request is a part of.
+/// The transaction context of a request.
 pub(super) struct Scope {
     pub txn: TxnId,
-    /// Who has its locks.
+    /// The owner of the request's locks.
     pub owner: Owner,
     /// The pid of its session.
     pub pid: u32,
     pub level: Level,
     pub read_ts: Option<Timestamp>,
-    /// What it has written that is too much for its gateway, sorted.
+    /// The sorted timestamps of the transaction's intents.
     pub intents: Arc<[u64]>,
     pub finish: Finish,
-    /// Where the transaction has locked rows that it has not written.
+    /// The term and owner under which the transaction locked rows that it has not written.
     pub grant: Option<Grant>,
     /// The advisory locks of its session.
     pub held: Option<Held>,
-    /// What its owner had locked before.
+    /// The number of locks that the owner held before this request.
     pub mark: usize,
-    /// How old what it reads may be, where this node does not lead the group.
+    /// The staleness bound of a follower read. Set only if this node does not lead the group.
     pub staleness: Option<Staleness>,
 }
 
 impl Scope {
-    /// Whether the transaction goes on after it.
+    /// Whether the transaction stays open after this request.
     pub fn keeps(&self) -> bool {
         self.finish == Finish::Keep
     }
@@ -127,8 +126,8 @@ impl Scope {
 }
 
 impl GroupLeader {
-    /// A request becomes a part of its transaction, which is known from now on if it outlives the request.
-    /// A commit takes its transaction's locks with it: they go when it ends.
+    /// Attaches a request to its transaction, and registers the transaction if it outlives the request. A
+    /// commit takes over the transaction's locks and releases them when it ends.
     pub(super) fn enter(
         &mut self,
         mut scope: Scope,
@@ -157,7 +156,7 @@ impl GroupLeader {
         scope
     }
 
-    /// A transaction has gone back to a savepoint: the locks and intents of its statements from one on go.
+    /// Rolls back to a savepoint: releases the locks and intents of flow `from` and all later flows.
     pub(super) fn undo(&mut self, txn: TxnId, from: FlowId) {
         let transaction = self.transactions.get_mut(&txn).filter(|it| !it.is_ending);
         let Some(Transaction { owner, marks, intents, .. }) = transaction else { return };
@@ -171,8 +170,8 @@ impl GroupLeader {
         self.give_up_intents(given_up);
     }
 
-    /// Whether a request's transaction has not gone on without it, as it does when a statement is cancelled
-    /// while a worker has it. What is locked and waited for then is another's.
+    /// Whether a request is still its transaction's current statement. A statement cancelled on a worker may
+    /// return after the next has begun, and must then leave that statement's locks and waits alone.
     pub(super) fn is_latest(&self, active: &Active) -> bool {
         let transaction = self.transactions.get(&active.scope.txn).filter(|_| active.scope.keeps());
         transaction.is_none_or(|it| {
@@ -180,7 +179,7 @@ impl GroupLeader {
         })
     }
 
-    /// A transaction reads this snapshot from now on; whether its versions are all there.
+    /// Sets and pins the transaction's snapshot. Returns whether its versions are all still available.
     pub(super) fn take_snapshot(
         &mut self,
         context: &Context<'_>,
@@ -199,8 +198,8 @@ impl GroupLeader {
         transaction.snapshot.is_some()
     }
 
-    /// Whether somebody else has written one of these rows since the snapshot of a request's transaction, if it
-    /// has one. Their versions alone do not tell: a large transaction writes before it commits.
+    /// Whether another transaction has written one of these rows since the request's snapshot, if it has one.
+    /// Comparing timestamps is not enough, because a large transaction writes before it commits.
     pub(super) fn is_beyond_snapshot<'a>(
         &self,
         request: RequestId,
@@ -213,7 +212,7 @@ impl GroupLeader {
         rows.any(|row| !is_own(row.version) && !snapshot.sight().sees(row.version.0))
     }
 
-    /// Notes what a request reads, if its transaction must find it unchanged at its end.
+    /// Adds to the read set of a serializable transaction, for validation at commit.
     pub(super) fn note_reads(&mut self, request: RequestId, reads: &Reads) {
         let Scope { txn, level, .. } = self.get(request).scope;
         // Rewrites and constraint checks run at a lower level: locks protect their reads.
@@ -223,24 +222,24 @@ impl GroupLeader {
         }
     }
 
-    /// Whether a request outlived what its transaction had here, as one does that a worker has while
-    /// leadership goes and comes back. Nobody would let go what it locked now.
+    /// Whether a request has outlived its transaction's state, as when leadership is lost and regained while
+    /// a worker runs it. Locks that it took now would never be released.
     pub(super) fn has_lost_its_transaction(&mut self, request: RequestId) -> bool {
         let scope = &self.get(request).scope;
         let (txn, owner, keeps) = (scope.txn, scope.owner, scope.keeps());
         keeps && self.transactions.get(&txn).is_none_or(|transaction| transaction.owner != owner)
     }
 
-    /// What the transaction of a request has written before it; `None` if that did not come along and is
-    /// not here.
+    /// The transaction's earlier writes. Returns `None` if the gateway omitted them and no matching copy is
+    /// cached here.
     pub(super) fn written_before(&self, fragment: &Fragment) -> Option<Arc<Overlay>> {
         let Some(revision) = fragment.known else { return Some(Arc::clone(&fragment.overlay)) };
         let transaction = self.transactions.get(&fragment.txn)?;
         transaction.written.clone().filter(|written| written.revision() == revision)
     }
 
-    /// A request has ended whose transaction goes on: keeps what that has written, if it would have to
-    /// travel and there is room.
+    /// Caches an open transaction's writes after a request, if the gateway is remote and memory allows, so
+    /// that the gateway need not send them again.
     pub(super) fn keep_written(
         &mut self,
         shared: &Shared,
@@ -263,8 +262,8 @@ impl GroupLeader {
         transaction.written = has_room.then_some(overlay);
     }
 
-    /// A request has locked rows that it did not write, for its transaction that goes on: where they are
-    /// locked. Their memory is counted, for they are; whoever asked for them had room.
+    /// Returns the grant for the row locks that a request leaves to its open transaction. Their memory is
+    /// counted without a limit check: the locks exist already, and the request had reserved it.
     pub(super) fn grant(&mut self, shared: &Shared, request: RequestId) -> Option<Grant> {
         let active = self.active.get(&request)?;
         let (owner, term) = (active.scope.owner, active.latched_in?);
@@ -276,14 +275,14 @@ impl GroupLeader {
         Some(Grant { term, owner })
     }
 
-    /// Whether what a transaction has read still stands, if it has to.
+    /// Validates the reads of a serializable transaction.
     ///
     /// # Errors
-    /// `40001` if it does not, or if nobody can tell any more.
+    /// `40001` if the data that it read has changed, or if that can no longer be determined.
     pub(super) fn check_reads(&mut self, request: RequestId) -> Result<(), Error> {
         let scope = &self.get(request).scope;
         let (txn, Level::Serializable) = (scope.txn, scope.level) else { return Ok(()) };
-        // One that is not known here has read at a leader of the past.
+        // An unregistered transaction has read under a former leader.
         let transaction = self.transactions.get(&txn);
         let stands = transaction.is_some_and(|transaction| {
             let reads = &transaction.reads;
@@ -299,7 +298,7 @@ impl GroupLeader {
         Err(snapshots::changed_reads())
     }
 
-    /// A transaction has ended; a commit that is under way ends it by itself.
+    /// Ends a transaction and releases its locks and intents, unless its commit is in progress.
     pub(super) fn end_transaction(&mut self, txn: TxnId) {
         if self.transactions.get(&txn).is_some_and(|transaction| !transaction.is_ending) {
             let transaction = self.transactions.remove(&txn).expect("just seen");
@@ -308,7 +307,7 @@ impl GroupLeader {
         }
     }
 
-    /// The transactions of a gateway whose link is gone, or all: their locks go.
+    /// Ends the transactions of one gateway, or all transactions if `of` is `None`.
     pub(super) fn end_transactions(&mut self, of: Option<NodeId>) {
         let is_of = |transaction: &Transaction| of.is_none_or(|of| transaction.gateway == of);
         let ended = self.transactions.iter().filter(|(_, transaction)| is_of(transaction));
@@ -350,13 +349,13 @@ impl GroupLeader {
         self.transactions.get(&txn).is_some_and(|it| it.is_ending)
     }
 
-    /// A commit has come to its end, whatever that was.
+    /// Removes a transaction whose commit has ended, whatever the outcome.
     pub(super) fn commit_ended(&mut self, txn: TxnId) {
         self.transactions.remove(&txn);
     }
 
-    /// Lets a request's locks go: all of them if its transaction ends with it, else those that it has
-    /// taken itself.
+    /// Releases a request's locks: all of the transaction's if it ends with the request, otherwise only those
+    /// that the request took.
     pub(super) fn release(&mut self, request: RequestId) {
         let active = self.active.get(&request).expect("a request in hand is active");
         let Scope { owner, mark, .. } = active.scope;

@@ -1,24 +1,25 @@
-//! What has committed under an idempotency key: a row of the same commit, whose version says when.
+//! Idempotency keys. A commit under a key also writes a row for that key, whose version is the commit time.
 //!
-//! Rows go a while after they have expired, on each replica by itself (`crate::core`). Until then a leader takes an
-//! expired one for none: whoever leads next may have dropped it, or have it still.
+//! Each replica deletes these rows by itself some time after they expire (`crate::core`). A leader treats an
+//! expired row as absent, because the next leader may or may not have deleted it.
 
 use phantom_base::{Error, Timestamp, mutant, sqlstate};
 use phantom_types::{Datum, SessionFormat, format};
 
-/// How long a key keeps its transaction from being done again, in milliseconds: a day.
+/// How long a key prevents its transaction from running again, in milliseconds: one day.
 pub const KEPT_MS: u64 = 24 * 3_600_000;
-/// How much longer a row stays, in milliseconds: no clock of a member is so far ahead.
+/// How long a row outlives its expiry, in milliseconds. No member's clock is that far ahead.
 const GRACE_MS: u64 = 3_600_000;
 /// From the Unix epoch to 2000-01-01 UTC, in milliseconds.
 const EPOCH_MS: i64 = 946_684_800_000;
 
-/// Up to when rows have expired for every leader.
+/// The timestamp up to which rows have expired on every leader's clock, and may be deleted.
 pub fn expired(now: Timestamp) -> Timestamp {
     Timestamp::from_ms(now.ms().saturating_sub(KEPT_MS + GRACE_MS))
 }
 
-/// Why nothing may be written under a key whose row has this version, if so; `MIN` is none.
+/// Returns the "already committed" error if a key's row, of this version, has not expired. `MIN` means no
+/// row.
 pub fn before(version: Timestamp, now: Timestamp) -> Option<Error> {
     let is_used = version > Timestamp::MIN && now.ms() < version.ms() + KEPT_MS;
     if !is_used || mutant!("key_used_again") {

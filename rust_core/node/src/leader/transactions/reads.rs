@@ -1,29 +1,29 @@
-//! What a serializable transaction has read, which must still stand when it commits.
+//! The read set of a serializable transaction, which is validated at commit.
 //!
-//! It is bounded: past `BYTES_MAX` what was read becomes one span from the first key to the last. Then a
-//! write in between is taken for one of what was read, which costs a transaction its life and no answer.
+//! Its size is bounded: beyond `BYTES_MAX` it collapses into one span from the first key to the last.
+//! That can cause a needless serialization failure, but never a wrong result.
 
 use phantom_base::Set;
 use phantom_mvcc::Reads;
 
-/// What keys and spans may take.
+/// The memory limit of a read set, in bytes.
 const BYTES_MAX: usize = 1 << 20;
-/// So many spans are told apart: each write is compared with all.
+/// The limit on separate spans. Each write is compared with all of them.
 const SPANS_MAX: usize = 64;
-/// Bytes that a key takes beside itself.
+/// The memory overhead of a key, in bytes.
 const KEY_BYTES: usize = 64;
 
-/// Keys, and spans of them.
+/// The keys and key spans that a transaction has read.
 #[derive(Default)]
 pub struct ReadSet {
     keys: Set<Vec<u8>>,
-    /// From a key, included, to another, not included.
+    /// Spans with an inclusive start and an exclusive end.
     spans: Vec<(Vec<u8>, Vec<u8>)>,
     bytes: usize,
 }
 
 impl ReadSet {
-    /// Notes what is read.
+    /// Adds keys or a span.
     pub fn add(&mut self, reads: &Reads) {
         match reads {
             Reads::Keys(keys) => {
@@ -52,7 +52,7 @@ impl ReadSet {
         self.keys.is_empty() && self.spans.is_empty()
     }
 
-    /// Whether a key was read, or its absence.
+    /// Whether the set covers a key, whether or not a row was found under it.
     pub fn has(&self, key: &[u8]) -> bool {
         let is_in =
             |(start, end): &(Vec<u8>, Vec<u8>)| key >= start.as_slice() && key < end.as_slice();

@@ -1,9 +1,9 @@
-//! Keys that were written lately, so that a serializable transaction can tell whether what it has read
-//! still stands.
+//! Recently written keys, against which serializable transactions validate their reads.
 //!
-//! They are remembered from the first statement of such a transaction on, for its snapshot may be of a
-//! moment long before that is known here, and up to a bound: one whose snapshot is older is refused. In a cluster
-//! with shards a snapshot may be older than its first statement here, so some seconds are always remembered.
+//! Recording starts with the first statement of such a transaction, because its snapshot may be taken long
+//! before the leader learns the timestamp. The history is bounded, and a transaction with an older snapshot
+//! is refused. In a cluster with shards a snapshot may predate the transaction's first statement in this
+//! group, so the last few seconds are always kept.
 
 use std::collections::VecDeque;
 
@@ -11,15 +11,15 @@ use phantom_base::Timestamp;
 
 use super::reads::ReadSet;
 
-/// So many keys are remembered.
+/// The limit on remembered keys.
 const KEYS_MAX: usize = 64 << 10;
 
-/// Keys by when their writes commit.
+/// Written keys, by commit timestamp.
 #[derive(Default)]
 pub struct Recent {
-    /// The newest commit of all.
+    /// The newest commit timestamp proposed.
     last: Timestamp,
-    /// All that commits after it is here; `None` while nobody asks.
+    /// The history is complete after this timestamp. `None` while recording is off.
     since: Option<Timestamp>,
     writes: VecDeque<(Timestamp, Vec<Vec<u8>>)>,
     keys: usize,
@@ -28,7 +28,7 @@ pub struct Recent {
 }
 
 impl Recent {
-    /// Remembers what is proposed from now on.
+    /// Starts recording, unless it is on already.
     pub fn begin(&mut self) {
         self.since.get_or_insert(self.last);
     }
@@ -43,7 +43,7 @@ impl Recent {
         self.since.is_some() && !self.is_always_kept
     }
 
-    /// Remembers writes from now on, whoever asks.
+    /// Keeps recording on, even without serializable transactions.
     pub fn keep_always(&mut self) {
         self.begin();
         self.is_always_kept = true;
@@ -54,18 +54,18 @@ impl Recent {
         self.is_always_kept && !self.writes.is_empty()
     }
 
-    /// A new leader knows nothing of the writes up to `newest`.
+    /// Marks the writes up to `newest` as unknown, because former leaders proposed them.
     pub fn restart(&mut self, newest: Timestamp) {
         self.last = self.last.max(newest);
         self.since = self.since.map(|since| since.max(newest));
     }
 
-    /// The leadership has ended.
+    /// Stops recording and drops the history.
     pub fn stop(&mut self) {
         *self = Self { last: self.last, ..Self::default() };
     }
 
-    /// Notes what is proposed.
+    /// Records the keys of a proposed commit.
     pub fn wrote<'a>(&mut self, commit: Timestamp, keys: impl Iterator<Item = &'a Vec<u8>>) {
         // A commit across groups may lie below earlier entries.
         self.last = self.last.max(commit);
@@ -80,14 +80,14 @@ impl Recent {
         }
     }
 
-    /// Notes that more is proposed than can be remembered: what was read before stands no more.
+    /// Records a commit with too many keys to remember. Reads at earlier snapshots then fail validation.
     pub fn wrote_much(&mut self, commit: Timestamp) {
         let last = self.last.max(commit);
         let (since, is_always_kept) = (self.since.map(|_| last), self.is_always_kept);
         *self = Self { last, since, is_always_kept, ..Self::default() };
     }
 
-    /// Forgets what no snapshot is older than; all of it if there is none.
+    /// Drops the writes at or below the oldest snapshot. Stops recording if there is no snapshot.
     pub fn forget(&mut self, oldest: Option<Timestamp>) {
         let Some(oldest) = oldest else { return self.stop() };
         while self.writes.front().is_some_and(|(commit, _)| *commit <= oldest) {
@@ -97,7 +97,7 @@ impl Recent {
         }
     }
 
-    /// Whether all of it still stands as it did in a snapshot.
+    /// Whether the history reaches back to `snapshot` and shows no later write to `reads`.
     pub fn leaves(&self, reads: &ReadSet, snapshot: Timestamp) -> bool {
         let later = self.writes.iter().filter(|(commit, _)| *commit > snapshot);
         self.since.is_some_and(|since| since <= snapshot)

@@ -1,11 +1,11 @@
-//! Schemas that change beside statements.
+//! Table locks, which order schema changes against concurrent statements.
 //!
-//! The lock on a table's schema key is its table lock. A schema change holds it in UPDATE mode until it commits.
-//! A transaction that writes or locks rows holds it in SHARE mode, so neither begins before the other has
-//! ended, as in PostgreSQL. LOCK TABLE uses all four modes. Plain reads take no lock.
+//! The lock on a table's schema key is its table lock. A schema change holds it in UPDATE mode until it
+//! commits. A transaction that writes or locks rows holds it in SHARE mode, so neither begins before the
+//! other has ended, as in PostgreSQL. LOCK TABLE uses all four modes. Plain reads take no lock.
 //!
-//! A statement that is a transaction by itself takes no such lock. It waits for a change that is under way,
-//! and is refused when it is proposed if one has begun meanwhile: it is bound again then, and waits.
+//! An autocommit statement normally takes no table lock. It waits for a schema change in progress. If one
+//! begins before the statement is proposed, the statement is refused, is bound again, and then waits.
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
@@ -25,12 +25,12 @@ use phantom_mvcc::Overlay;
 /// The mode in which writers hold the schema keys of their tables.
 pub const WRITER: Mode = Mode::Share;
 
-/// The key that says a table's version, beside its descriptor.
+/// The key of the row that stores a table's schema version, apart from its descriptor.
 pub fn schema_key(table: &Table) -> Vec<u8> {
     schema_key_in(table.colocation, table.oid)
 }
 
-/// The same in a set: each shard of a distributed table has a key of its own.
+/// A table's schema key in a given set. Each shard of a distributed table has its own.
 pub fn schema_key_in(set: u32, oid: u32) -> Vec<u8> {
     RelationId::schema(set).key(&number_key(oid))
 }
@@ -58,7 +58,7 @@ impl GroupLeader {
         SchemaLocks { admissions: &self.admissions, set: self.set(), owner }
     }
 
-    /// The same for a transaction, which is `new` as an owner unless it is known here.
+    /// The locks on schema keys as a transaction sees them. `new` is its owner if it is not registered here.
     pub(in crate::leader) fn schema_locks_of(&self, txn: TxnId, new: Owner) -> SchemaLocks<'_> {
         self.schema_locks_for(self.transactions.get(&txn).map_or(new, |it| it.owner))
     }
@@ -74,7 +74,7 @@ impl GroupLeader {
         reads
     }
 
-    /// The schema keys that a request takes beside its rows.
+    /// The table locks that a request takes in addition to its row locks.
     pub(in crate::leader) fn schema_locks(&self, request: RequestId) -> Vec<(Vec<u8>, Mode)> {
         let active = self.active.get(&request).expect("a request in hand is active");
         let mode = match &active.job {
@@ -92,13 +92,13 @@ impl GroupLeader {
         tables.map(|table| (schema_key_in(self.set(), table.oid), mode)).collect()
     }
 
-    /// Whether somebody else changes a table, or waits to.
+    /// Whether another owner is changing a table, or waits to.
     fn is_changing(&self, owner: Owner, oid: u32) -> bool {
         self.schema_locks_for(owner).is_closed(oid)
     }
 
-    /// Whether the transaction of a request has the schemas of its tables to itself, and has had them since
-    /// before the request: nobody writes their rows.
+    /// Whether the request's transaction already holds exclusive locks on all of its tables, so that no other
+    /// transaction writes their rows.
     pub(in crate::leader) fn has_schema(&self, request: RequestId) -> bool {
         let active = self.active.get(&request).expect("a request in hand is active");
         let owner = active.scope.owner;
@@ -106,7 +106,7 @@ impl GroupLeader {
         tables.all(|table| self.admissions.holds(owner, &schema_key(table), Mode::Update))
     }
 
-    /// Whether the tables of a request are those that it was bound to.
+    /// Whether a request's tables still have the schema versions that it was bound to.
     pub(in crate::leader) fn has_its_schema(&self, shared: &Shared, request: RequestId) -> bool {
         let active = self.active.get(&request).expect("a request in hand is active");
         let tables = active.job.bound_tables();
@@ -118,12 +118,12 @@ impl GroupLeader {
         shared.catalog.schema_version(self.set(), table.oid, own) == Some(table.version)
     }
 
-    /// Whether tables are still those that a request was bound to, and nobody is about to change them.
-    /// Nothing can come between this and the proposal: the effects of a step are carried out before the
-    /// next one.
+    /// Checks that the tables still have their bound versions and that no schema change is pending. Nothing
+    /// can come between this check and the proposal, because a step's effects are carried out before the next
+    /// step.
     ///
     /// # Errors
-    /// What has a gateway bind it again.
+    /// `stale_schema`, which makes the gateway bind the statement again.
     pub(in crate::leader) fn check_schema(
         &self,
         shared: &Shared,

@@ -96,7 +96,7 @@ impl GroupLeader {
         StorageCheck { tables: doubtful.cloned().collect(), is_of_replica }
     }
 
-    /// The snapshot of a request's transaction under its own writes, if it has one.
+    /// A view of the transaction's snapshot with its own writes on top, if it has a snapshot.
     pub(in crate::leader) fn snapshot_view(
         &self,
         context: &Context<'_>,

@@ -1,10 +1,10 @@
-//! What a leader is given and what it answers: values, whoever sent them and however.
+//! The requests that a leader receives and the replies that it sends, independent of their transport.
 //!
-//! A query of this node comes as it was bound, by reference; one of a peer comes in the form in which
-//! it travelled. Rows go back likewise: as a batch here, encoded to a peer.
+//! A local query arrives as its bound plan, by reference; a peer's query arrives encoded. Likewise, rows
+//! return as a batch to the local gateway and encoded to a peer.
 //!
 //! ```text
-//! replies  what is answered     shards  requests of statements and commits that span groups
+//! replies  the leader's replies     shards  requests of statements and commits that span groups
 //! ```
 
 mod replies;
@@ -24,66 +24,66 @@ pub use self::shards::{
 };
 use crate::replication::entry::{BoundTable, TxnId};
 
-/// A request has a copy of the values that a peer has sent, and so has what runs it.
+/// Copies of a remote call's parameters: one in the request, one in the executor.
 const COPIES: usize = 2;
 
-/// What no leader leads in.
+/// A term that never has a leader. In `Fragment::in_term` it means any term.
 pub const ANY_TERM: Term = Term(0);
 
-/// A gateway's name for work that it has given to a leader. What is given again has another one.
+/// A gateway's id for one attempt at a request. Each retry gets a new id.
 pub type FlowId = u64;
 
-/// Who asked.
+/// The sender of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Origin {
-    /// The gateway; this node itself for its own sessions; none once its link is gone.
+    /// The gateway's node, which is this node for local sessions. `NONE` once the link has closed.
     pub gateway: NodeId,
-    /// The gateway's name for it.
+    /// The request's id at the gateway.
     pub flow: FlowId,
 }
 
-/// Work of one statement for the leader of one group.
+/// A request: the work of one statement for the leader of one group.
 #[derive(Clone, Debug)]
 pub struct Fragment {
-    /// Its name at the gateway.
+    /// The request's id at the gateway.
     pub flow: FlowId,
-    /// The group.
+    /// The target group.
     pub group: GroupId,
     /// The transaction that the statement is in.
     pub txn: TxnId,
-    /// What it may see of others.
+    /// The isolation level.
     pub level: Level,
-    /// At which timestamp it reads; `None` lets the leader choose, and tell.
+    /// The read timestamp. If `None`, the leader chooses one and reports it.
     pub read_ts: Option<Timestamp>,
-    /// The timestamps of what its transaction has written that is too much for its gateway, sorted.
+    /// The sorted timestamps of the transaction's intents: writes too large to buffer at the gateway.
     pub intents: Arc<[u64]>,
-    /// What becomes of its transaction.
+    /// Whether the transaction commits or stays open after this request.
     pub finish: Finish,
-    /// What its transaction has written in this group before.
+    /// The transaction's buffered writes in this group.
     pub overlay: Arc<Overlay>,
-    /// The revision in which its leader has that itself, if it did not travel.
+    /// If the overlay was not sent, the revision of the copy that the leader must have.
     pub known: Option<u64>,
-    /// Where its transaction has locked rows that it has not written, if it has.
+    /// The grant for rows that the transaction has locked without writing them, if any.
     pub grant: Option<Grant>,
-    /// The pid of its session; 0 is nobody's.
+    /// The session's pid, or 0 without a session.
     pub pid: u32,
-    /// The advisory locks of its session, if that has some: without them it does not run.
+    /// The session's advisory locks, if any. The request is refused if they were lost.
     pub held: Option<Held>,
-    /// How long it waits for locks of others, in milliseconds; 0 is for ever.
+    /// The lock timeout in milliseconds; 0 means no limit.
     pub lock_timeout_ms: u32,
-    /// How much of it a worker does before others have their turn.
+    /// The amount of work that a worker does before it yields to other requests.
     pub budget: StepBudget,
-    /// The applied catalog that it was bound to.
+    /// The catalog version that the statement was bound to.
     pub catalog_version: u64,
-    /// The only term in which it may be carried out, where its gateway finds out what has become of it if it
-    /// loses its leader; 0 is any.
+    /// The only term in which the request may run, so that the gateway can query its outcome after losing the
+    /// leader. 0 means any term.
     pub in_term: Term,
     /// Whether its transaction has been at this group before.
     pub visit: Visit,
-    /// How old what it reads may be: then a replica of its gateway's node runs it, and no leader need be
-    /// asked. It never travels.
+    /// The staleness bound of a follower read, which runs on the gateway's own replica without a leader.
+    /// Never sent to a peer.
     pub staleness: Option<Box<Staleness>>,
-    /// What to do.
+    /// The operation to perform.
     pub work: Work,
 }
 
@@ -91,64 +91,64 @@ pub struct Fragment {
 /// sends a receipt first, so without one the transaction has learned nothing of the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Visit {
-    /// A member of the cluster does not know receipts, or the request is in no transaction.
+    /// Receipts are not used: a member of the cluster lacks the feature, or the request is in no transaction.
     Untracked,
     /// The gateway has no receipt.
     First,
-    /// It has one.
+    /// The gateway has a receipt.
     Again,
 }
 
-/// How old what a replica has applied may be for who reads it.
+/// The limits on how far a replica may lag to serve a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Staleness {
-    /// What was committed so long ago it must have; `None` is for ever.
+    /// The replica must have all commits older than this. `None` means no limit.
     pub max_ns: Option<Nanos>,
-    /// The commit that it must have, whenever that was.
+    /// A commit that the replica must have applied, however recent.
     pub seen: Timestamp,
 }
 
-/// Where the locks of a transaction are. Whoever forgets them gives others afterwards.
+/// Identifies a transaction's locks at a leader. If the locks are lost, later grants differ, which reveals
+/// the loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// The term of the leader that has them.
+    /// The term of the leader that holds the locks.
     pub term: Term,
-    /// Its name for the transaction.
+    /// The transaction's lock owner id at that leader.
     pub owner: u64,
 }
 
-/// The advisory locks that a session has beside its transactions. They belong to one of their own, which
-/// writes nothing.
+/// A session's session-level advisory locks. They belong to a separate transaction that writes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
-    /// That one.
+    /// The transaction that owns the locks.
     pub txn: TxnId,
-    /// Where they are.
+    /// The grant of the locks.
     pub grant: Grant,
 }
 
-/// How far transactions are kept apart.
+/// An isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// Each statement sees what was committed before it.
     ReadCommitted,
     /// All statements see one snapshot, and none writes over what was committed after it.
     RepeatableRead,
-    /// The same, and all that it has read still stands when it commits.
+    /// Like `RepeatableRead`, and the commit also validates that nothing read has changed.
     Serializable,
 }
 
-/// What becomes of a transaction with the end of a statement.
+/// The fate of a transaction at the end of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finish {
-    /// It commits.
+    /// The transaction commits.
     Commit,
-    /// It goes on: what was written goes to its gateway, and its rows stay locked.
+    /// The transaction stays open: the writes return to the gateway, and their rows stay locked.
     Keep,
 }
 
 impl Fragment {
-    /// A statement that is a transaction by itself; it has no name yet.
+    /// Creates the request of an autocommit statement. The flow id is assigned later.
     pub fn autocommit(group: GroupId, txn: TxnId, catalog_version: u64, work: Work) -> Self {
         Self {
             flow: 0,
@@ -173,7 +173,7 @@ impl Fragment {
         }
     }
 
-    /// Whether it is a transaction by itself.
+    /// Whether the request is a whole transaction by itself.
     pub fn is_autocommit(&self) -> bool {
         let commits = (self.level, self.finish) == (Level::ReadCommitted, Finish::Commit);
         let commits_others = self.work.ends_transaction();
@@ -181,7 +181,7 @@ impl Fragment {
     }
 }
 
-/// What to do at a group.
+/// The operation of a request.
 #[derive(Clone, Debug)]
 pub enum Work {
     /// A query, as a point plan or in steps.
@@ -190,26 +190,26 @@ pub enum Work {
     ReadRows(Vec<RowSpan>),
     /// Writes of system rows, all in one entry.
     WriteRows(Vec<RowPut>),
-    /// The end of a transaction: what lies over its group's rows is committed, bound to these tables.
+    /// The commit of the transaction's writes in this group, which were bound to these tables.
     Commit(Vec<BoundTable>),
-    /// Something about advisory locks.
+    /// An operation on advisory locks.
     Advisory(Advisory),
-    /// Who has locks here, and who waits: each key with `Shown` as its number.
+    /// Lists lock holders and waiters, each as its key and an encoded `Shown`.
     Locks,
-    /// Whether its transaction has committed, which the leader of this term was given.
+    /// Asks whether the transaction, sent to the leader of this term, has committed.
     Ask(Term),
     /// A part of a statement or commit that spans groups.
     Shard(ShardWork),
 }
 
-/// A lock, or somebody who waits for one, as a number.
+/// A held or awaited lock in a listing. Converts to and from a `u64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shown {
-    /// Whose session it is; 0 is nobody's.
+    /// The session's pid, or 0 without a session.
     pub pid: u32,
-    /// What it leaves to others.
+    /// The lock mode.
     pub mode: Mode,
-    /// Whether it is held.
+    /// Whether the lock is held rather than awaited.
     pub is_held: bool,
 }
 
@@ -230,61 +230,62 @@ impl From<u64> for Shown {
     }
 }
 
-/// What becomes of advisory locks of a transaction, or of the one that has those of a session.
+/// A request for transaction-level or session-level advisory locks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Advisory {
-    /// The session's other transaction, which is in nobody's way there.
+    /// The session's other transaction, whose locks do not conflict with this one's.
     pub beside: Option<TxnId>,
-    /// What to do.
+    /// The operation to perform.
     pub ask: AdvisoryAsk,
 }
 
-/// What is asked about advisory locks, each under its whole key.
+/// An operation on advisory locks, which are identified by their full keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdvisoryAsk {
-    /// One is taken. Who does not wait is told that others have it by a count of 0.
+    /// Takes a lock. Without `waits`, a count of 0 in the reply means that the lock is held by others.
     Take {
-        /// Its key.
+        /// The lock's key.
         key: Vec<u8>,
-        /// What it leaves to others.
+        /// The lock mode.
         mode: Mode,
-        /// Whether it is waited for.
+        /// Whether to wait for the lock.
         waits: bool,
     },
-    /// These are let go, or kept in a lower mode. None at all asks whether the session has its locks still.
+    /// Releases locks, or downgrades them to the given modes. An empty list checks that the session still
+    /// holds its locks.
     Leave(Vec<(Vec<u8>, Option<Mode>)>),
 }
 
-/// A query with its values.
+/// A query with its parameters.
 #[derive(Clone, Debug)]
 pub struct Query {
     /// Whether to run its point plan.
     pub is_point: bool,
-    /// Its plan and its values.
+    /// The plan and its parameters.
     pub call: Call,
-    /// What its expressions may know.
+    /// The context in which expressions are evaluated.
     pub eval: EvalContext,
-    /// Whether foreign keys may be looked at when its transaction commits: its leader says so.
+    /// Whether foreign key checks may be deferred to the commit. Set by the leader.
     pub defers: bool,
 }
 
 /// A plan with the values of its parameters.
 #[derive(Clone, Debug)]
 pub enum Call {
-    /// Of this node: as it was bound.
+    /// A plan that was bound on this node.
     Local {
         /// The plan.
         planned: Arc<Planned>,
-        /// The values.
+        /// The parameter values.
         parameters: Arc<[Datum]>,
     },
-    /// As it travels.
+    /// A plan received from a peer, still encoded.
     Remote {
         /// The hash of the plan's CBOR form.
         hash: u128,
-        /// That form, unless the leader has it.
+        /// The CBOR form, omitted if the leader has it cached.
         tree: Option<Arc<[u8]>>,
-        /// The values, in binary.
+        /// The parameter values, in binary format.
         parameters: Vec<Option<Vec<u8>>>,
     },
 }
@@ -295,8 +296,8 @@ impl Work {
         matches!(self, Self::Commit(_) | Self::Shard(ShardWork::Prepare(_)))
     }
 
-    /// Bytes that it takes for as long as it lasts. What the node does on its own account is small,
-    /// and goes on whatever statements hold.
+    /// The memory to reserve while the request is active. Only queries count: the node's own requests are
+    /// small, and must proceed even when statements have used up the budget.
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::Query(query) => query.call.size_bytes(),
@@ -310,7 +311,8 @@ impl Work {
         }
     }
 
-    /// Bytes that a leader keeps of it: what it got from this node it shares with its gateway.
+    /// The bytes that the leader holds as its own copy. A local query is shared with the gateway and counts
+    /// nothing.
     pub(super) fn copied_bytes(&self) -> usize {
         match self {
             Self::Query(query) => match &query.call {
@@ -330,7 +332,7 @@ impl Work {
 }
 
 impl Call {
-    /// Bytes of the plan and the values.
+    /// The size of the plan and parameters, in bytes.
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::Local { planned, parameters } => {
@@ -367,41 +369,41 @@ pub struct RowPut {
     pub key: Vec<u8>,
     /// The new row; `None` removes it.
     pub value: Option<Vec<u8>>,
-    /// What must stand there.
+    /// The precondition on the existing row.
     pub expected: Expected,
 }
 
-/// What a row is written over.
+/// The precondition for writing a system row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Expected {
-    /// Whatever it is.
+    /// No precondition.
     Anything,
-    /// The row of this version; 0 is none.
+    /// The row must have this version; 0 means that it must not exist.
     Version(u64),
-    /// This row, whoever wrote it, or none. Where another stands, the schema has changed under whoever
-    /// asks: it is to look at the catalog anew.
+    /// The row must have these bytes, or not exist if `None`. A mismatch means that the schema has changed,
+    /// and the requester must read the catalog again.
     Row(Option<Vec<u8>>),
-    /// The same of a row that is there, and that nobody else changes until the transaction has ended. Nothing
-    /// is written over it.
+    /// The row must have these bytes. It is not written, but stays locked against changes until the
+    /// transaction ends.
     Held(Vec<u8>),
-    /// None, or one that has expired: an idempotency key under which nothing has committed.
+    /// The row must be absent or expired: an idempotency key under which nothing has committed.
     Unused,
 }
 
-/// What a gateway says to a leader.
+/// A message from a gateway to a leader.
 #[derive(Clone, Debug)]
 pub enum ToLeader {
-    /// Work.
+    /// Runs a request.
     Run(Fragment),
-    /// It has taken so many bytes of rows.
+    /// The gateway has consumed this many bytes of rows.
     Credit(FlowId, u64),
-    /// It wants no more.
+    /// Cancels a request.
     Cancel(FlowId),
-    /// A transaction has ended without a commit: nothing of it is locked any more.
+    /// A transaction has ended without a commit; its locks are released.
     End(GroupId, TxnId),
-    /// A transaction that goes on gives advisory locks back, or keeps them in a lower mode.
+    /// An open transaction releases advisory locks, or downgrades them to the given modes.
     Leave(GroupId, TxnId, Vec<(Vec<u8>, Option<Mode>)>),
-    /// One that goes on takes back what its flows have done, from this one on.
+    /// A transaction rolls back to a savepoint, undoing this flow and all later ones.
     Undo(GroupId, TxnId, FlowId),
     /// The outcome of a commit across groups may be deleted.
     Forget(GroupId, TxnId),

@@ -1,4 +1,4 @@
-//! What a leader says of work: rows, its end, what its transaction keeps.
+//! The leader's replies: result rows, final outcomes, and the state that an open transaction keeps.
 
 use phantom_base::{Error, NodeId, Timestamp};
 use phantom_mvcc::Own;
@@ -9,27 +9,28 @@ use super::{Grant, ShardReply};
 /// Rows of system relations with their versions, for each span.
 pub type SystemRows = Vec<Vec<(Vec<u8>, u64)>>;
 
-/// What a leader says of a flow.
+/// A leader's reply to a flow.
 #[derive(Clone, Debug)]
 pub enum Reply {
-    /// Some rows.
+    /// A part of the result rows.
     Rows(Rows),
-    /// What it did to sequences, told before it is done.
+    /// The statement's effects on sequences, sent before the final reply.
     Sequences(SequenceNews),
-    /// Done.
+    /// The request succeeded.
     Finished {
         /// Rows returned or written.
         count: u64,
-        /// When it committed; 0 for a read.
+        /// The commit timestamp. For a follower read, the read timestamp; 0 for other reads.
         commit: Timestamp,
     },
-    /// Done, and its transaction goes on.
+    /// The request succeeded, and its transaction stays open.
     Kept(Box<Kept>),
-    /// Failed.
+    /// The request failed.
     Failed(Error),
-    /// Nothing was done; this node, if any, is believed to lead.
+    /// This node does not lead, and the request had no effect. Names the last known leader, if any.
     NotLeader(NodeId),
-    /// The plan's hash is not known here, or what its transaction has written: all is to be sent.
+    /// The leader lacks the plan or the transaction's writes, so the gateway must send the request
+    /// in full.
     NeedPlan,
     /// Rows of system relations, for each span.
     SystemRows(SystemRows),
@@ -39,18 +40,18 @@ pub enum Reply {
     Shard(ShardReply),
 }
 
-/// What a statement leaves to its transaction.
+/// The result of a statement whose transaction stays open.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kept {
     /// Rows returned or written.
     pub count: u64,
-    /// What it read at; later statements read there too, where all see one snapshot.
+    /// The read timestamp. If the transaction uses one snapshot, later statements read there too.
     pub read_ts: Timestamp,
-    /// What it has written, by whole key.
+    /// The writes for the gateway to buffer, by full key.
     pub writes: Vec<(Vec<u8>, Own)>,
-    /// Where it has locked rows that it did not write, or written too much to keep, if it has.
+    /// The grant, if the statement locked rows without writing them, or wrote intents.
     pub grant: Option<Grant>,
-    /// The timestamps of what was too much, in order.
+    /// The timestamps of the statement's intents, ascending.
     pub intents: Vec<Timestamp>,
 }
 
@@ -59,17 +60,17 @@ pub struct Kept {
 pub enum Rows {
     /// For this node's own gateway.
     Local(Batch),
-    /// As they travel.
+    /// Encoded for a peer.
     Remote {
-        /// How many.
+        /// The number of rows.
         count: u64,
-        /// Them, as `columns` draws them.
+        /// The rows, as encoded by `columns`.
         bytes: Vec<u8>,
     },
 }
 
 impl Rows {
-    /// Bytes that they take.
+    /// The size of the rows, in bytes.
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::Local(batch) => batch.size_bytes(),

@@ -83,7 +83,7 @@ pub enum Then {
     WriteIntents,
     /// Nothing: the statement runs again under these locks.
     Hold,
-    /// The same, and it locks its tables against all other writers.
+    /// Like `Hold`, and the statement also locks its tables against all other writers.
     HoldTables,
 }
 
@@ -125,14 +125,15 @@ pub struct Prepare {
     pub receipt: Grant,
 }
 
-/// What is wanted of a prepared part. Without one, all three only report the state.
+/// The action to take on a prepared part. If there is no such part, all three only report the
+/// state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resolution {
-    /// Nothing but its state.
+    /// Only report the state.
     Status,
-    /// It commits at this timestamp.
+    /// Commit the part at this timestamp.
     Commit(Timestamp),
-    /// It is discarded.
+    /// Discard the part.
     Abort,
 }
 

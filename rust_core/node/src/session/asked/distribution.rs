@@ -9,10 +9,10 @@ use crate::replication::refuse_unnamed;
 use crate::session::{Below, SessionId, Sessions};
 
 impl Sessions {
-    /// The resolved form of a session's change, if that is such a call. The session gets the call's steps.
+    /// Resolves a session's change if it is such a call, and gives the session the call's steps.
     ///
     /// # Errors
-    /// For bad arguments, and while some member's release knows no shards.
+    /// For bad arguments, and while some member's release does not support shards.
     pub(super) fn resolve_call(
         &mut self,
         below: &Below<'_>,

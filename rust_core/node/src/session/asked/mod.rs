@@ -1,8 +1,8 @@
-//! What sessions ask the control plane to decide, and its answers, as CBOR.
+//! Requests from sessions to the control plane, and its answers, as CBOR.
 //!
 //! ```text
-//! routes  where queries go, once it was decided     schema  changes of tables
-//! rows    what these write
+//! routes  cached routes of queries          schema        schema changes
+//! rows    the catalog rows that they write  distribution  calls that distribute a table
 //! ```
 
 mod distribution;
@@ -21,37 +21,37 @@ use phantom_sql::system::NOBODYS;
 use self::routes::Route;
 use crate::catalog::OwnObjects;
 
-/// The format of what the planner gets and gives.
+/// The version of the planner's input and output format.
 const PLAN_FORMAT: u32 = 2;
 
-/// The control plane's number for the session's own node, where no group is.
+/// The group id by which the control plane routes a query to the session's own node.
 const HERE: GroupId = GroupId(0);
 
-/// Something for the control plane to decide.
+/// A request for a decision of the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionEvent {
-    /// Its number; the answer names it.
+    /// The event's id, which the answer repeats.
     pub id: u64,
     /// `plan` or `schema`.
     pub kind: &'static str,
-    /// What it is about, as CBOR.
+    /// The request, as CBOR.
     pub body: Vec<u8>,
 }
 
-/// What the control plane has decided.
+/// A decision of the control plane.
 pub enum Answer {
-    /// Where a query goes.
+    /// The route of a query.
     Plan(Route),
-    /// What becomes of tables and other objects, and notices.
+    /// The new descriptors of changed objects (`None` if dropped), and notices for the client.
     Change(OwnObjects, Vec<Error>),
-    /// It cannot be done.
+    /// The request was refused.
     Failed(Error),
 }
 
-/// Reads an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..]] | [2, error]
+/// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..]] | [2, error]
 ///
 /// # Errors
-/// For bytes that are none.
+/// If the bytes are malformed.
 pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
     let mut input = Decoder::new(bytes);
     input.array()?;
@@ -135,7 +135,7 @@ pub fn encode_query(planned: &Planned, catalog_version: u64) -> Vec<u8> {
     };
     let mut write = || -> Written {
         out.array(4)?.u32(PLAN_FORMAT)?.u64(catalog_version)?.u8(command)?;
-        // A view over the system's relations alone is made of them where those are.
+        // A view over system relations alone is evaluated where those are, so it is not listed.
         let reads_systems = planned.tables.iter().any(|table| table.colocation == NOBODYS);
         let is_read = |table: &&Arc<Table>| !reads_systems || table.view.is_none();
         let tables: Vec<_> = planned.tables.iter().filter(is_read).collect();

@@ -1,29 +1,29 @@
-//! Where queries go that are not by key, as the control plane has decided.
+//! A cache of the control plane's routes for queries that are not by key.
 //!
-//! It is asked once for a statement and a catalog: what it answers is kept beside the statement, under
-//! the hash by which nodes name it. Any change of the catalog makes it ask again.
+//! The control plane is asked once for each statement and catalog version. Routes are keyed by the
+//! hash of the plan, and any change of the catalog invalidates them.
 
 use phantom_base::GroupId;
 
 use crate::cache::{Bounds, Cache};
 
-/// What one takes, in bytes, with its place in the index.
+/// The memory of one route with its index entry, in bytes.
 const ROUTE_BYTES: usize = 64;
 /// As many as there are statements in the plan cache.
 const ROUTES_MAX: usize = 8_192;
 const BOUNDS: Bounds =
     Bounds { count: ROUTES_MAX, bytes: ROUTES_MAX * ROUTE_BYTES, largest: ROUTE_BYTES };
 
-/// Where a query goes.
+/// The place where a query runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// The applied catalog that it was decided for.
+    /// The catalog version that the route was decided for.
     pub catalog_version: u64,
-    /// The group whose leader runs it; `None` is this node, whoever leads.
+    /// The group whose leader runs the query; `None` runs it on this node.
     pub group: Option<GroupId>,
 }
 
-/// What was decided, by the hashes of statements.
+/// Cached routes, by plan hash.
 pub struct Routes(Cache<u128, Route>);
 
 impl Default for Routes {
@@ -33,12 +33,12 @@ impl Default for Routes {
 }
 
 impl Routes {
-    /// What was decided for a statement and this catalog.
+    /// The route of a statement, if it was decided for this catalog version.
     pub fn get(&self, statement: u128, catalog_version: u64) -> Option<Route> {
         self.0.get(&statement).copied().filter(|route| route.catalog_version == catalog_version)
     }
 
-    /// Keeps an answer.
+    /// Caches a route.
     pub fn keep(&mut self, statement: u128, route: Route) {
         self.0.insert(statement, route, ROUTE_BYTES);
     }

@@ -1,5 +1,5 @@
-//! The rows that a schema change writes: descriptors, names, and schema keys, which say what it was
-//! decided for.
+//! The catalog rows that a schema change writes: descriptors, names and schema keys. The schema keys ensure
+//! that the objects still have the versions that the change was decided for.
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_mvcc::key::RelationId;
@@ -9,11 +9,11 @@ use phantom_types::SCHEMAS;
 use crate::catalog::{OwnObjects, name_key, number_key};
 use crate::leader::work::{Expected, RowPut};
 
-/// The rows of changed objects that are in a database: of each its schema key, which says whether it is still what the change was
-/// decided for, its descriptor and its names.
+/// The writes for changed objects of a database: for each, its schema key (conditional on the old version),
+/// its descriptor and its names.
 ///
 /// # Errors
-/// `XX000` for descriptors that do not follow those that were shown.
+/// `XX000` for a descriptor that is not the next version of the one in `catalog`.
 pub fn puts(
     (catalog, database): (&CatalogSnapshot, u32),
     mut objects: OwnObjects,
@@ -79,7 +79,7 @@ pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, V
     puts
 }
 
-/// What is left to be known of tables that are emptied.
+/// The writes that reset the statistics of truncated tables.
 pub fn emptied<'o>(catalog: &CatalogSnapshot, oids: impl Iterator<Item = &'o u32>) -> Vec<RowPut> {
     let emptied = oids.filter_map(|oid| {
         let statistics = catalog.statistics_by_oid(*oid)?.emptied().encode();
@@ -89,7 +89,7 @@ pub fn emptied<'o>(catalog: &CatalogSnapshot, oids: impl Iterator<Item = &'o u32
     emptied.collect()
 }
 
-/// Gives what is new to the role that makes it, and a sequence of a column to whom the table belongs.
+/// Sets the owner of new objects: the creating role or, for a column's sequence, the table's owner.
 fn own_new(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
     for (oid, object) in objects {
         let Some(object) = object.as_mut().filter(|_| catalog.object_by_oid(*oid).is_none()) else {
@@ -114,18 +114,18 @@ fn put(relation: RelationId, key: Vec<u8>, value: Option<Vec<u8>>, expected: Exp
     RowPut { relation, key, value, expected }
 }
 
-/// The schema key of an object, as it is.
+/// A conditional write of an object's schema key with its current value, which serves to lock the key.
 pub fn schema_put(object: &Object) -> RowPut {
     let relation = RelationId::schema(object.colocation());
     let value = schema_value(object);
     put(relation, number_key(object.oid()), Some(value.clone()), Expected::Row(Some(value)))
 }
 
-/// The schemas into which something comes, and the types that tables come to rest on, with their schemas: they
-/// stay until the transaction has ended.
+/// Locks for the schemas that gain an object, and for the types that tables start to use, with their schemas.
+/// They keep those from being dropped until the transaction ends.
 ///
 /// # Errors
-/// `3F000` or `42704` if one has gone since the statement was bound.
+/// `3F000` or `42704` if one was dropped after the statement was bound.
 fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> {
     let changed = || objects.iter().filter_map(|(_, object)| object.as_ref());
     let makes = |name: &str| {
@@ -162,7 +162,7 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
     Ok(held.collect())
 }
 
-/// What the schema key of an object says.
+/// The value stored under an object's schema key.
 fn schema_value(object: &Object) -> Vec<u8> {
     crate::catalog::schema_value(object.oid(), object.version())
 }

@@ -1,16 +1,14 @@
-//! Schema changes of sessions: decided by the control plane, written as rows of their transaction.
+//! Schema changes: the control plane decides them, and the session writes them as rows of its transaction.
 //!
-//! - A change begins with a barrier of the catalog's group: nobody is told of a table that has gone, or
-//!   has not come yet.
-//! - The control plane gets the descriptors that are named, as the session's transaction sees them, and
-//!   says what becomes of them.
-//! - What moves or drops all that a schema has takes the schema first, and then looks what is there: who
-//!   makes a table has its schema until the end of the transaction, and leaves it to others that do so too.
-//!   So it is with types that are dropped, and tables that come to have a column of one.
-//! - They are written under locks, on the condition that the tables are still those that were shown. If
-//!   not, all begins once more.
-//! - A client is told of a commit when this node shows the new catalog too. Others look for what they do
-//!   not know.
+//! - A change starts with a barrier on the catalog's group, so that it never acts on a stale catalog.
+//! - The control plane receives the named descriptors as the transaction sees them, and returns the new ones.
+//! - A change that moves or drops a schema's contents locks the schema first, and only then lists them.
+//!   Creating a table takes a shared lock on its schema until the transaction ends. The same holds between
+//!   dropping a type and adding a column of that type.
+//! - The descriptors are written under locks, on the condition that the objects are unchanged. Otherwise the
+//!   statement starts again.
+//! - The client learns of the commit only after this node has applied the new catalog. Other nodes catch up
+//!   when they meet a name that they do not know.
 
 use minicbor::Encoder;
 use phantom_base::sync::Arc;
@@ -39,47 +37,47 @@ use crate::replication::refuse_unnamed;
 use crate::span::Request;
 use crate::{CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SHARDS};
 
-/// A schema change that runs, or the commit of some.
+/// The state of a running schema change, or of the commit of a transaction that made some.
 #[derive(Default)]
 pub struct Change {
     /// The catalog that it was decided for, and the database that it is made in.
     catalog: Arc<CatalogSnapshot>,
     database: u32,
-    /// What its client is told beside success.
+    /// Notices to send to the client on success.
     notices: Vec<Error>,
-    /// It is done; its client has still to be told.
+    /// Whether the change has committed, and the client has yet to be told.
     is_committed: bool,
-    /// Rules that tables have got, by the OIDs of both: rows that are older have to follow them.
+    /// New indexes and foreign keys to enforce on existing rows, as OIDs by table OID.
     rules: Vec<(u32, Vec<u32>)>,
-    /// Whether such a table is at it.
+    /// Whether the descriptors are written, and a later phase is running.
     enforces: bool,
-    /// It waits for the schemas whose tables it changes.
+    /// Whether it waits for locks on the schemas and types whose dependents it changes.
     takes_schemas: bool,
     /// The schema keys to write in shards, by set, once the descriptors are written.
     shard_puts: Map<u32, Vec<RowPut>>,
 }
 
 impl Change {
-    /// How it ends well.
+    /// The successful outcome of the change, with its notices.
     pub fn end(&mut self) -> Outcome {
         Outcome::Done { rows: 0, notices: std::mem::take(&mut self.notices) }
     }
 
-    /// Whether descriptors are written, and their rows are looked at.
+    /// Whether the descriptors are written, so that the statement can no longer start again.
     pub fn enforces(&self) -> bool {
         self.enforces
     }
 }
 
 impl Sessions {
-    /// Begins a session's schema change: when the newest catalog is here, it is decided.
+    /// Starts a session's schema change by waiting for the newest catalog.
     pub(in crate::session) fn begin_change(&mut self, below: &Below<'_>, id: SessionId) {
         let session = self.live.get_mut(&id).expect("it has just asked");
         session.timing.wait(below.now, Some(Wait::Decision));
         self.wait_for_catalog(id, Awaited::Decision);
     }
 
-    /// Asks the control plane what becomes of the tables that a session's schema change names.
+    /// Checks privileges, then asks the control plane to decide a session's schema change.
     pub(in crate::session) fn decide_change(&mut self, below: &mut Below<'_>, id: SessionId) {
         if self.take_schemas(below, id) {
             return;
@@ -121,7 +119,8 @@ impl Sessions {
         self.ask(id, "schema", body);
     }
 
-    /// Refuses to drop or rename a database that somebody is in. Sessions of other nodes end when theirs has gone.
+    /// Refuses to drop or rename a database that sessions of this node use. Sessions of other nodes end once
+    /// their database is gone.
     fn check_empty(&self, change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<()> {
         let SchemaChange::Database(change) = change else { return Ok(()) };
         let database = catalog.database_named(&change.name).filter(|_| change.wants_nobody());
@@ -136,8 +135,8 @@ impl Sessions {
         Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_detail(detail))
     }
 
-    /// Takes schemas and types for a session whose change moves or drops what rests on them; whether it has to
-    /// wait for that.
+    /// Locks the schemas and types whose dependents a change moves or drops. Returns whether the session must
+    /// wait for the locks.
     fn take_schemas(&mut self, below: &mut Below<'_>, id: SessionId) -> bool {
         let catalog = self.catalog_of(id);
         let session = self.live.get_mut(&id).expect("the caller looked it up");
@@ -145,7 +144,7 @@ impl Sessions {
         let Some(Body::Schema(change)) = running.statement.as_ref().map(|it| &it.body) else {
             return false;
         };
-        // The same key again: that is a write, so it waits for all who have it, and then it is ours.
+        // Rewriting a key with its own value waits for all its holders, and then locks it exclusively.
         let puts: Vec<RowPut> = change.taken(&catalog).iter().map(schema_put).collect();
         if puts.is_empty() || running.change.is_some() {
             return false;
@@ -156,7 +155,7 @@ impl Sessions {
         true
     }
 
-    /// What a session waited for before its change is decided is done; whether that was all.
+    /// Resumes a change that has locked its schemas. Returns whether `end` was the success of that step.
     pub(in crate::session) fn has_taken_schemas(&mut self, id: SessionId, end: &Outcome) -> bool {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
         let change = running.and_then(|running| running.change.as_mut());
@@ -168,7 +167,7 @@ impl Sessions {
         is_taken
     }
 
-    /// Writes what the control plane has made of tables and other objects.
+    /// Writes the descriptors that the control plane has returned.
     pub(in crate::session) fn write_change(
         &mut self,
         below: &mut Below<'_>,
@@ -210,8 +209,8 @@ impl Sessions {
         }
     }
 
-    /// A part of a session's statement is done. If it was a schema change after which rows are to be looked
-    /// at, that begins, and the end is yet to come.
+    /// Starts the next phase of a schema change: schema keys in shards, then new indexes and foreign keys on
+    /// existing rows. Returns the statement's outcome if no phase is left.
     pub(in crate::session) fn enforce(
         &mut self,
         below: &mut Below<'_>,
@@ -263,7 +262,7 @@ impl Sessions {
         None
     }
 
-    /// A schema change is committed: its client is told when this node shows it.
+    /// Marks a schema change as committed, and delays the reply until this node has applied it.
     pub(in crate::session) fn change_is_committed(&mut self, id: SessionId) {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
@@ -271,7 +270,7 @@ impl Sessions {
         self.wait_for_catalog(id, Awaited::Commit);
     }
 
-    /// Tells a session that its schema change is committed, if it is; whether it was.
+    /// Completes a session's schema change if it has committed. Returns whether it had.
     pub(in crate::session) fn tell_of_commit(
         &mut self,
         below: &mut Below<'_>,
@@ -288,9 +287,9 @@ impl Sessions {
     }
 }
 
-/// The features that a release must have to read some objects: one that took an index for another would write
-/// rows without their entries, one that knows no enumerated types reads no catalog that has some, and one that
-/// does not know what a foreign key says does something else.
+/// The features that every member must support before these objects are written. An older release would
+/// misread a new kind of index and skip its entries, fail to read a catalog with enum types, or apply a
+/// foreign key's new options wrongly.
 fn needs(objects: &OwnObjects) -> u64 {
     let needs = |object: &Object| match object {
         Object::Table(table) => {
@@ -302,7 +301,7 @@ fn needs(objects: &OwnObjects) -> u64 {
             let of_shards = if table.distribution == Distribution::Local { 0 } else { SHARDS };
             of_shards | of_types | of_indexes | if is_plain { 0 } else { CONSTRAINTS }
         }
-        // Tables have columns of them only where there are some.
+        // A column of an enum type implies that the type exists, so tables need no such check.
         Object::Enumeration(_) => ENUMERATIONS,
         Object::Database(_) => DATABASES,
         _ => 0,
@@ -310,7 +309,7 @@ fn needs(objects: &OwnObjects) -> u64 {
     objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))
 }
 
-/// What tables have got that is to hold of the rows that they have.
+/// The new indexes and foreign keys that must be enforced on existing rows, by table OID.
 fn new_rules(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Vec<(u32, Vec<u32>)> {
     let of_table = |(oid, object): &(u32, Option<Object>)| {
         let (old, new) = (catalog.table_by_oid(*oid)?, object.as_ref()?.table()?);
@@ -327,12 +326,15 @@ fn new_rules(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Vec<(u32, Vec<u
     objects.iter().filter_map(of_table).collect()
 }
 
-/// [change, [descriptor | null..], [descriptor..], [foreign key..], schema | null]: one for each name, of the table
-/// that has it or whose index has it; then those of tables that foreign keys connect with these and of types that
-/// move, new foreign keys, and the schema of temporary tables that is made with it.
+/// Encodes a schema change for the control plane: [change, [descriptor | null..], [descriptor..], [foreign
+/// key..], schema | null].
+///
+/// The first list has, for each name, the table that has the name or whose index has it. The second has the
+/// tables that foreign keys connect to those, and the types that move. Then follow the new foreign keys, and
+/// the temporary schema that the change creates.
 ///
 /// # Errors
-/// For foreign keys that lead nowhere.
+/// For foreign keys whose target does not exist.
 fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<Vec<u8>> {
     if let SchemaChange::Role(roles) = change {
         return Ok(encode_roles(change, &roles.concerned(catalog), catalog));
@@ -385,7 +387,7 @@ fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The same of a change of roles: it names no tables, and comes with the roles that it is decided by.
+/// Like `encode`, for a change of roles: it names no tables, and carries the roles concerned.
 fn encode_roles(change: &SchemaChange, roles: &[&Arc<Role>], catalog: &CatalogSnapshot) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
@@ -399,7 +401,7 @@ fn encode_roles(change: &SchemaChange, roles: &[&Arc<Role>], catalog: &CatalogSn
     bytes
 }
 
-/// The same of a change of databases: it comes with what has the names in question.
+/// Like `encode`, for a change of databases: it carries the databases that have the given names.
 fn encode_databases(
     change: &SchemaChange,
     there: &[Option<&Database>],

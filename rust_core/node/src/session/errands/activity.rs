@@ -1,8 +1,8 @@
-//! What sessions show of themselves, and how one signals another: `pg_stat_activity`, `pg_cancel_backend`
-//! and their like.
+//! Views of sessions and locks, and signals between sessions: `pg_stat_activity`, `pg_cancel_backend` and the
+//! like.
 //!
-//! What is shown is that of this node: a pid names the node of its session. A signal to a session of another
-//! node is passed on to that.
+//! Only this node's sessions are listed. A pid identifies its session's node, so a signal to a session of
+//! another node is forwarded there.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, sqlstate};
@@ -21,9 +21,9 @@ use crate::session::roles::rights::role_of;
 use crate::session::state::Session;
 use crate::session::{Below, SLOT_BITS, SessionId, Sessions};
 
-/// Transactions of one node that begin in one millisecond have numbers of their own, up to so many bits.
+/// Bits of a transaction number that distinguish one node's transactions within a millisecond.
 const NUMBER_BITS: u32 = 16;
-/// Nodes whose transactions have numbers of their own, in bits.
+/// Bits of a transaction number that identify the node.
 const NODE_BITS: u32 = 5;
 
 /// PostgreSQL's names for locks, from the lowest mode to the highest.
@@ -34,7 +34,8 @@ const ROW_MODES: [&str; 4] =
     ["AccessShareLock", "RowShareLock", "ExclusiveLock", "AccessExclusiveLock"];
 
 impl Sessions {
-    /// What a session's query may know that runs on this node.
+    /// The evaluation context of a query that runs on this node, with the rows of the live system views it
+    /// reads.
     ///
     /// # Errors
     /// `54000` for what a row cannot hold.
@@ -45,7 +46,7 @@ impl Sessions {
     ) -> Result<EvalContext> {
         let catalog = self.catalog_of(id);
         let session = self.live.get(&id).expect("its statement runs");
-        // A superuser sees and ends all sessions, others those of roles that they may be.
+        // A superuser sees and signals all sessions; other roles only those of roles that they may assume.
         let asks = || role_of(&catalog, session.pg.settings().role());
         let is_open = |other: &Session| {
             let (asks, role) = (asks(), role_of(&catalog, other.pg.role()));
@@ -90,7 +91,7 @@ impl Sessions {
         Ok(eval)
     }
 
-    /// What sessions have done since the start, by their databases.
+    /// Usage counters since the node started, by database.
     fn all_usage(&self) -> Map<u32, system::Usage> {
         let (mut usage, catalog) = (self.usage.clone(), self.snapshot());
         for session in self.live.values().filter(|session| !session.pg.role().is_empty()) {
@@ -101,7 +102,7 @@ impl Sessions {
         usage
     }
 
-    /// A lock as people see it; `None` for one on what is there no more.
+    /// Converts a lock to its `pg_locks` form. Returns `None` if its object no longer exists.
     fn shown_lock(&self, (key, number): &(Vec<u8>, u64)) -> Option<ShownLock> {
         let Shown { pid, mode, is_held } = Shown::from(*number);
         let (relation, columns) = RelationId::parse(key)?;
@@ -125,7 +126,7 @@ impl Sessions {
         Some(ShownLock { on, pid: Some(pid).filter(|pid| *pid > 0), mode, is_held })
     }
 
-    /// A fact that a session's statement asks for.
+    /// The value of a fact about the session or node that a statement requests.
     pub(in crate::session) fn fact(&self, below: &Below<'_>, id: SessionId, fact: Fact) -> i64 {
         match fact {
             Fact::Pid => self.live.get(&id).map_or(0, |it| it.pg.identity().pid.into()),
@@ -138,7 +139,7 @@ impl Sessions {
         }
     }
 
-    /// The number of the transaction that a session's statement is a part of, or is by itself. No other has it.
+    /// A unique number for the statement's transaction, or for the statement itself in autocommit.
     pub(in crate::session) fn transaction_number(
         &mut self,
         below: &mut Below<'_>,
@@ -159,7 +160,7 @@ impl Sessions {
         (ms << (NODE_BITS + NUMBER_BITS) | node << NUMBER_BITS | number).cast_signed()
     }
 
-    /// Sends the signals that a session's statement has given; who is not there is told of.
+    /// Queues the signals that a statement has sent, and warns of pids that match no session.
     pub(in crate::session) fn note_signals(&mut self, id: SessionId, signals: &[(u32, bool)]) {
         for (pid, ends) in signals {
             if pid >> SLOT_BITS == self.node && self.by_pid.contains_key(pid) {
@@ -173,7 +174,7 @@ impl Sessions {
         }
     }
 
-    /// Ends what sessions are at that were signalled, or them.
+    /// Delivers the pending signals. Returns whether there were any.
     pub(in crate::session) fn heed_signals(&mut self, below: &mut Below<'_>) -> bool {
         let signals = std::mem::take(&mut self.signals);
         for (pid, ends) in &signals {
@@ -182,7 +183,7 @@ impl Sessions {
         !signals.is_empty()
     }
 
-    /// Ends what the session with that pid is at, or it.
+    /// Cancels the statement of the session with that pid, or terminates the session if `ends`.
     pub fn signal(&mut self, below: &mut Below<'_>, pid: u32, ends: bool) {
         let Some(id) = self.by_pid.get(&pid).copied() else { return };
         let error = if ends {
@@ -194,14 +195,14 @@ impl Sessions {
         self.cancel(below, id, error.with_routine("ProcessInterrupts"));
     }
 
-    /// Signals for sessions of other nodes: which node, which session, and whether that ends.
+    /// Takes the signals to forward to other nodes: node, pid, and whether to terminate.
     pub fn take_far_signals(&mut self) -> Vec<(u32, u32, bool)> {
         std::mem::take(&mut self.far_signals)
     }
 }
 
-/// For whom sessions wait: those that have what they want or came before them, in a way that leaves it to
-/// nobody else.
+/// For each waiting pid, the pids that block it: those that hold the lock, or are queued ahead for it, in a
+/// conflicting mode.
 fn blocking(locks: &[(Vec<u8>, u64)]) -> Map<u32, Vec<u32>> {
     let mut found: Map<u32, Vec<u32>> = Map::new();
     for (at, (key, number)) in locks.iter().enumerate() {

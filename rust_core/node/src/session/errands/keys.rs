@@ -1,10 +1,12 @@
-//! Idempotency keys: a transaction that writes under one leaves a row with it in the same commit.
+//! Idempotency keys. A transaction that writes under a key also writes a row for the key, in the same commit.
 //!
-//! - The row is written first, as a part of the transaction, by what looks at rows in a block or writes any. So who
-//!   repeats a transaction sees nothing of what the first one has left: neither rows to decide by, nor `RETURNING`.
-//! - All else is what rows do. Two that have one key wait for each other, and the second learns what became of the
-//!   first (PH010); a commit whose leader was lost is there for the next leader, or it never will be.
-//! - A transaction that has written nothing else leaves the key unused.
+//! - The key's row is written first: before any write, and before any read of rows in a transaction block. A
+//!   repeated transaction therefore sees no effects of the first run, neither in its reads nor in
+//!   `RETURNING`.
+//! - The rest follows from ordinary row semantics. Two transactions with one key wait for each other, and the
+//!   second fails with PH010 if the first committed. A commit whose leader was lost is either visible to the
+//!   next leader or never happens.
+//! - A transaction that writes nothing else leaves the key unused.
 
 use phantom_base::sync::Arc;
 use phantom_mvcc::key::RelationId;
@@ -19,7 +21,7 @@ use crate::replication::refuse_unnamed;
 use crate::session::state::{Again, Running, Session};
 use crate::session::{Below, SessionId, Sessions};
 
-/// The key columns of the row that a key leaves.
+/// The encoded key columns of an idempotency key's row.
 fn columns_of(key: &str) -> Vec<u8> {
     let mut columns = Vec::new();
     codec::key::encode_column(&Datum::text(key), &mut columns);
@@ -27,7 +29,7 @@ fn columns_of(key: &str) -> Vec<u8> {
 }
 
 impl Session {
-    /// Whether a statement waits until its transaction has the session's idempotency key.
+    /// Whether a statement must wait until its transaction has taken the session's idempotency key.
     pub(in crate::session) fn lacks_key(&self, begun: &Again) -> bool {
         let settings = self.pg.settings();
         let Some(key) = settings.idempotency_key() else { return false };
@@ -49,7 +51,7 @@ impl Session {
 }
 
 impl Sessions {
-    /// Has a leader write the key of a session's transaction, before a statement of it begins.
+    /// Writes the transaction's idempotency key at the leader, and holds a statement back until that is done.
     pub(in crate::session) fn take_key(
         &mut self,
         below: &mut Below<'_>,
@@ -78,7 +80,7 @@ impl Sessions {
         }
     }
 
-    /// The transaction has its key: the statement that has waited for it begins.
+    /// Starts the statement that waited for its transaction's idempotency key.
     pub(in crate::session) fn key_taken(
         &mut self,
         below: &mut Below<'_>,

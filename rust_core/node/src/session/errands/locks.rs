@@ -1,8 +1,8 @@
-//! Advisory locks of a session: which it has, and how often it has taken each.
+//! A session's advisory locks, and how often it has taken each.
 //!
-//! - Those that outlast transactions belong to a transaction of their own at the leader. The leader knows who
-//!   has a lock; how often, only the session does.
-//! - Those of the session's transaction go with it, or with a savepoint that it goes back to.
+//! - Session-level locks belong to a separate transaction at the leader. The leader knows who holds a lock;
+//!   only the session counts repeated acquisitions.
+//! - Transaction-level locks are released when the transaction ends, or rolls back to an earlier savepoint.
 
 use phantom_base::{Error, GroupId, Map};
 use phantom_mvcc::Mode;
@@ -18,13 +18,13 @@ use crate::session::state::Session;
 use crate::session::{Below, SessionId, Sessions};
 use crate::span::{Caller, Request};
 
-/// The locks that outlast transactions.
+/// The session-level advisory locks of a session.
 pub struct Locks {
-    /// The transaction that has them.
+    /// The transaction that owns the locks.
     txn: TxnId,
-    /// The leader's word for it, once it has any.
+    /// The leader's grant, once any lock is held.
     grant: Option<Grant>,
-    /// How often each was taken and not let go.
+    /// The hold counts of each lock.
     taken: Map<AdvisoryKey, Taken>,
 }
 
@@ -49,13 +49,13 @@ impl Taken {
     }
 }
 
-/// What becomes of a lock that is let go once.
+/// The effect of one unlock call.
 enum Unlock {
-    /// It was not held.
+    /// The lock was not held.
     Missing,
-    /// It is held as before.
+    /// The lock is still held in the same mode.
     Kept,
-    /// Its leader is to know.
+    /// The lock is released or downgraded, which the leader must be told.
     Left(Option<Mode>),
 }
 
@@ -90,7 +90,7 @@ fn mode_of(is_shared: bool) -> Mode {
 pub struct OwnLocks(Vec<(AdvisoryKey, Mode)>);
 
 impl OwnLocks {
-    /// How many there are, for a savepoint.
+    /// The number of locks, which a savepoint records.
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -105,7 +105,8 @@ impl OwnLocks {
         }
     }
 
-    /// Forgets those that were taken since a savepoint: what is left of each for the leader.
+    /// Drops the locks taken since a savepoint. Returns their keys for the leader, each with the mode still
+    /// held.
     pub fn go_back(&mut self, savepoint: usize) -> Vec<(Vec<u8>, Option<Mode>)> {
         let gone = self.0.split_off(savepoint.min(self.0.len()));
         gone.into_iter().map(|(key, _)| (whole_key(key), self.mode(key))).collect()
@@ -113,7 +114,7 @@ impl OwnLocks {
 }
 
 impl Session {
-    /// Where its advisory locks are that outlast transactions, if it has any.
+    /// Identifies the session-level advisory locks at their leader, if there are any.
     pub fn held(&self) -> Option<Held> {
         let Locks { txn, grant, .. } = self.locks.as_deref()?;
         grant.map(|grant| Held { txn: *txn, grant })
@@ -121,13 +122,13 @@ impl Session {
 }
 
 impl Sessions {
-    /// The group whose leader has the advisory locks: that of all rows. So whatever a session runs under its
-    /// locks meets who has them.
+    /// The group whose leader holds the advisory locks. It is the group of all local tables, so a statement
+    /// on those reaches the leader that can verify its session's locks.
     fn group_of_locks(&self) -> GroupId {
         self.catalog.group()
     }
 
-    /// Does an errand; its value if nobody else is needed for it.
+    /// Starts an internal request. Returns its result if no leader is needed.
     pub(super) fn run_errand(
         &mut self,
         below: &mut Below<'_>,
@@ -163,12 +164,12 @@ impl Sessions {
         None
     }
 
-    /// Asks whether a session still has its locks.
+    /// Asks the leader whether a session still holds its locks.
     pub(super) fn ask_for_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
         self.give_advisory(below, id, AdvisoryAsk::Leave(Vec::new()), false);
     }
 
-    /// Asks the leaders who has which locks.
+    /// Requests a listing of locks from all leaders.
     pub(super) fn ask_who_has_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
         running.and_then(|it| it.errands.as_mut()).expect("it has errands").is_out = true;
@@ -219,7 +220,7 @@ impl Sessions {
         below.tell(Input::Start(start));
     }
 
-    /// What the leader must know of the transaction that has a session's locks.
+    /// The state of the transaction that owns the session-level locks, which is created if necessary.
     fn part_of_locks(&mut self, below: &mut Below<'_>, id: SessionId) -> Part {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let locks = session.locks.get_or_insert_with(|| {
@@ -237,10 +238,10 @@ impl Sessions {
         }
     }
 
-    /// Notes what has become of a session's locks.
+    /// Updates a session's locks from the leader's reply.
     ///
     /// # Errors
-    /// `54000` and their like, where its transaction cannot go on.
+    /// `54000` and similar errors, if the transaction cannot continue.
     pub(super) fn note_locks(
         &mut self,
         below: &mut Below<'_>,
@@ -268,7 +269,7 @@ impl Sessions {
         Ok(())
     }
 
-    /// Forgets the transaction that has a session's locks where there are none.
+    /// Ends the transaction that owns the session-level locks, if it holds none.
     pub(in crate::session) fn forget_no_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
         let session = self.live.get_mut(&id);
         if session.is_some_and(|it| it.locks.as_ref().is_some_and(|it| it.taken.is_empty())) {
@@ -276,7 +277,7 @@ impl Sessions {
         }
     }
 
-    /// Lets all locks of a session go that outlast transactions.
+    /// Releases all session-level locks.
     pub(in crate::session) fn leave_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
         let locks = self.live.get_mut(&id).and_then(|session| session.locks.take());
         if let Some(locks) = locks {
@@ -284,8 +285,8 @@ impl Sessions {
         }
     }
 
-    /// Nobody will tell what has become of an errand: the session's locks go at their leader, and with them
-    /// the session, should it count on any.
+    /// Releases the session-level locks at the leader, because the outcome of a lock request will never be
+    /// known. If the session held any, its next statement terminates it.
     pub(in crate::session) fn doubt_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
         let locks = self.live.get(&id).and_then(|session| session.locks.as_ref());
         if let Some(txn) = locks.map(|locks| locks.txn) {

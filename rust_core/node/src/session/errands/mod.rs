@@ -1,14 +1,14 @@
-//! What a session does before its statement runs: errands, one after the other, each as work of the leader
-//! that has the session's locks. Then the statement runs with what they have come to.
+//! Internal requests that a session completes before its statement runs, such as advisory lock calls. They
+//! run one at a time, at the leader that has the session's locks, and the statement then uses their results.
 //!
-//! A session that has advisory locks runs no statement that a leader has not let it run (`Held`). What would
-//! run on this node alone asks first.
+//! A session with advisory locks runs a statement only after a leader has confirmed the locks (`Held`). A
+//! statement that would run on this node alone asks the leader first.
 //!
 //! ```text
-//! locks     advisory locks: which a session has, and how often
-//! activity  what sessions show of themselves, and signals from one to another
+//! locks     a session's advisory locks and their counts
+//! activity  `pg_stat_activity`, `pg_locks`, and signals between sessions
 //! tables    LOCK TABLE
-//! keys      idempotency keys, which a transaction has before it looks at rows
+//! keys      idempotency keys, which a transaction takes before it reads rows
 //! ```
 
 mod activity;
@@ -26,24 +26,24 @@ use phantom_types::Datum;
 use super::{Below, SessionId, Sessions};
 use crate::leader::work::Kept;
 
-/// The errands of a statement that runs.
+/// The internal requests of a running statement.
 pub struct Errands {
-    /// All of them; `None` is a call of NULL.
+    /// The requests in order; `None` is a call with a NULL argument.
     all: Vec<Option<Errand>>,
-    /// What the first of them have come to.
+    /// The results of the requests completed so far.
     pub values: Vec<Datum>,
-    /// Whether a leader does the next one.
+    /// Whether a request is outstanding at a leader.
     pub is_out: bool,
-    /// When the next one is over, if it only takes time.
+    /// The end of the current request, if that is a sleep.
     wakes: Option<Nanos>,
-    /// Whether one has said that the session has its locks.
+    /// Whether a leader's reply has confirmed the session's locks.
     is_sure: bool,
-    /// Who has which locks, where the statement asks for that.
+    /// The listing of locks, if the statement needs one.
     pub shown: Option<Vec<(Vec<u8>, u64)>>,
 }
 
 impl Errands {
-    /// What the session waits for, in the words of `pg_stat_activity`.
+    /// The current wait, as the wait event type and name of `pg_stat_activity`.
     pub fn waits_for(&self) -> Option<(&'static str, &'static str)> {
         match self.all.get(self.values.len())? {
             Some(Errand::Sleep(_)) => Some(("Timeout", "PgSleep")),
@@ -52,7 +52,8 @@ impl Errands {
         }
     }
 
-    /// Whether it is unknown what becomes of the locks that outlast transactions.
+    /// Whether an outstanding request may change session-level locks, so that abandoning it leaves their
+    /// state unknown.
     pub fn leaves_doubt(&self) -> bool {
         let next = self.all.get(self.values.len()).copied().flatten();
         let is_transactions = matches!(next, Some(Errand::Lock { is_transactions: true, .. }));
@@ -61,7 +62,7 @@ impl Errands {
 }
 
 impl Sessions {
-    /// Whether a session does something before it runs a statement.
+    /// Whether a statement needs internal requests before it runs.
     pub(super) fn has_errands(&self, id: SessionId, statement: &Prepared) -> bool {
         let has_locks = self.live.get(&id).is_some_and(|session| session.held().is_some());
         let is_local = |statement: &Prepared| {
@@ -71,8 +72,8 @@ impl Sessions {
         statement.has_errands() || has_locks && is_local(statement)
     }
 
-    /// Begins the errands of the statement that runs. It may have done some already, when it was bound to a
-    /// schema that has changed: `values` are what they have come to.
+    /// Starts the internal requests of the running statement. `values` holds the results of those that were
+    /// completed before a schema change made it bind again.
     pub(super) fn begin_errands(
         &mut self,
         below: &mut Below<'_>,
@@ -99,7 +100,7 @@ impl Sessions {
         }
     }
 
-    /// Does what can be done at once; then the next errand is out, or the statement runs.
+    /// Completes requests locally until one must wait. Runs the statement when none is left.
     fn go_on_errands(&mut self, below: &mut Below<'_>, id: SessionId) {
         loop {
             let session = self.live.get_mut(&id).expect("its statement runs");
@@ -132,7 +133,7 @@ impl Sessions {
         }
     }
 
-    /// Somebody has told who has which locks.
+    /// Stores the leaders' listing of locks, and resumes the statement.
     pub(super) fn locks_shown(
         &mut self,
         below: &mut Below<'_>,
@@ -147,7 +148,7 @@ impl Sessions {
         self.go_on_errands(below, id);
     }
 
-    /// Lets a session wait for a while, and nobody else with it.
+    /// Suspends a session for `us` microseconds, without blocking others.
     fn sleep(&mut self, below: &Below<'_>, id: SessionId, us: u64) {
         let at = below.now.saturating_add(us.saturating_mul(1_000));
         let session = self.live.get_mut(&id).expect("its statement runs");
@@ -156,13 +157,13 @@ impl Sessions {
         self.wakes.insert((at, id));
     }
 
-    /// Lets sessions go on that have waited long enough.
+    /// Resumes the sessions whose sleep has ended.
     pub(super) fn wake(&mut self, below: &mut Below<'_>) {
         while let Some((at, id)) = self.wakes.first().copied().filter(|(at, _)| *at <= below.now) {
             self.wakes.remove(&(at, id));
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
             let errands = running.and_then(|running| running.errands.as_mut());
-            // One that was ended may be at its next by now.
+            // A cancelled session may be running its next statement by now.
             if let Some(errands) = errands.filter(|errands| errands.wakes == Some(at)) {
                 errands.wakes = None;
                 errands.values.push(Errand::Sleep(0).value(true));
@@ -171,7 +172,7 @@ impl Sessions {
         }
     }
 
-    /// A leader has done an errand.
+    /// Handles a leader's reply to an internal request.
     pub(super) fn errand_done(&mut self, below: &mut Below<'_>, id: SessionId, kept: Kept) {
         let is_done = kept.count > 0;
         let session = self.live.get_mut(&id).expect("the caller looked it up");
@@ -187,7 +188,7 @@ impl Sessions {
             if errand.is_none() {
                 return self.fail_running(below, id, why);
             }
-            // It was too late to end it, and its client has to know that it has the lock.
+            // The cancellation came too late, and the client must learn that it holds the lock.
             if let Some(deadline) = running.deadline.take() {
                 self.deadlines.remove(&(deadline, id));
             }
@@ -198,7 +199,7 @@ impl Sessions {
         }
     }
 
-    /// Runs the statement with what its errands have come to.
+    /// Runs the statement with the results of its internal requests.
     fn run_after_errands(&mut self, below: &mut Below<'_>, id: SessionId) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
@@ -213,7 +214,7 @@ impl Sessions {
         self.begin_query(below, id, planned, &parameters);
     }
 
-    /// Warns the client of a session, whose statement goes on.
+    /// Sends a warning to a session's client. The statement continues.
     pub(super) fn warn(&mut self, id: SessionId, message: String) {
         let warning = Error::new(sqlstate::WARNING, message).with_severity(Severity::Warning);
         let session = self.live.get_mut(&id).expect("its statement runs");

@@ -1,10 +1,9 @@
-//! Clients that want to begin a session: what the catalog says of the role that they want to be, and how
-//! fast somebody may guess its password.
+//! Logins: looks up a client's role in the catalog, and throttles password guessing.
 //!
-//! - Whoever is asked for a password is compared with the newest catalog, and so waits for it whether the
-//!   role exists or not. Without a leader what this node knows has to do.
-//! - After a few wrong passwords for a role from one place, others from there are asked for no more than
-//!   one a second. Others who want to be the same role need not wait.
+//! - A password is checked against the newest catalog, and the client waits for that catalog whether or not
+//!   the role exists. Without a leader, the local catalog is used.
+//! - After a few wrong passwords for a role from one host, further attempts from that host are limited to one
+//!   a second. Clients of the same role on other hosts are not delayed.
 
 use std::net::SocketAddr;
 
@@ -20,56 +19,57 @@ use super::super::plans::Awaited;
 use super::super::{Below, Door, SessionId, Sessions};
 use crate::control;
 
-/// Wrong passwords that cost nothing, and how long they are remembered.
+/// The number of wrong passwords before throttling starts, and how long they are remembered.
 const FREE: u32 = 5;
 const REMEMBERED_NS: Nanos = 10_000_000_000;
-/// How far apart those are that come then.
+/// The interval between throttled attempts.
 const APART_NS: Nanos = 1_000_000_000;
-/// Roles and places that are remembered at once.
+/// The limit on remembered pairs of host and role.
 const PLACES_MAX: usize = 4_096;
 
-/// What sessions of the readers' door begin with.
+/// The initial settings of sessions on the read-only listener.
 const OF_READERS: [(&str, &str); 2] =
     [("default_transaction_read_only", "on"), ("phantom.follower_reads", "bounded")];
 
-/// What logging in needs beside the catalog.
+/// The state for logins that is not in the catalog.
 #[derive(Debug)]
 pub struct Logins {
-    /// Where salts and nonces come from.
+    /// The source of salts and nonces.
     pub source: Source,
-    /// The same on all nodes and at all times: by it those look like others who have no password.
+    /// Seeds mock verifiers, which make names without a password look like others. It is the same on all
+    /// nodes and never changes.
     cluster: Vec<u8>,
     wrong: Map<(String, String), Wrong>,
 }
 
-/// Wrong passwords for a role, from one place.
+/// The wrong passwords for one role from one host.
 #[derive(Clone, Copy, Debug)]
 struct Wrong {
     count: u32,
     last: Nanos,
-    /// When the next client may be asked.
+    /// The earliest time of the next attempt.
     next: Nanos,
 }
 
-/// A client that waits to be let in.
+/// A login in progress.
 #[derive(Clone, Debug)]
 pub struct Entering {
     role: String,
-    /// The name of the database that it wants to be in.
+    /// The name of the requested database.
     database: String,
-    /// Until when it is not answered.
+    /// The end of the throttling delay.
     until: Option<Nanos>,
 }
 
 impl Entering {
-    /// Until when it is not answered, if it has to wait.
+    /// The end of the throttling delay, if there is one.
     pub fn waits_until(&self) -> Option<Nanos> {
         self.until
     }
 }
 
 impl Logins {
-    /// What a cluster's nodes have in common, and a secret of this one alone.
+    /// Creates the state from a seed common to the cluster and a secret of this node.
     pub fn new(cluster: Vec<u8>, secret: [u8; 32]) -> Self {
         Self { source: Source::new(secret), cluster, wrong: Map::new() }
     }
@@ -80,7 +80,7 @@ impl Logins {
         }
         let key = (place, role);
         if self.wrong.len() >= PLACES_MAX && !self.wrong.contains_key(&key) {
-            // So many places are no person's; one of them is forgotten for another.
+            // The table is full, as under an attack: evict one entry.
             self.wrong.pop_first();
         }
         let wrong = self.wrong.entry(key).or_insert(Wrong { count: 0, last: now, next: now });
@@ -90,7 +90,7 @@ impl Logins {
         (wrong.count, wrong.last) = (wrong.count.saturating_add(1), now);
     }
 
-    /// When somebody may be asked for a password.
+    /// Schedules a password attempt, and returns the time at which it may proceed.
     fn may_ask_at(&mut self, place: String, role: String, now: Nanos) -> Nanos {
         let Some(wrong) = self.wrong.get_mut(&(place, role)) else { return now };
         if wrong.count < FREE || now >= wrong.last + REMEMBERED_NS {
@@ -102,12 +102,12 @@ impl Logins {
 }
 
 impl Sessions {
-    /// Says what logging in needs.
+    /// Sets the state for logins.
     pub fn log_in_with(&mut self, logins: Logins) {
         self.logins = logins;
     }
 
-    /// A client wants to be a role.
+    /// Starts a client's login as a role.
     pub(in crate::session) fn log_in(
         &mut self,
         below: &Below<'_>,
@@ -117,7 +117,7 @@ impl Sessions {
     ) {
         let catalog = self.snapshot();
         let from = self.live.get(&id).expect("it has just asked").from.clone();
-        // Who seems to be refused may have been let in on another node.
+        // A login that the local catalog refuses may have been allowed through another node.
         let is_let_in = match (catalog.role(&role), catalog.database_named(&database)) {
             (Some(role), Some(database)) => refusal_of(database, role, &catalog, &from).is_none(),
             _ => false,
@@ -139,7 +139,7 @@ impl Sessions {
         }
     }
 
-    /// A client has waited long enough, if that is what it waited for; whether it was.
+    /// Resumes a throttled login if `deadline` is the end of its delay. Returns whether it was.
     pub(in crate::session) fn goes_on_entering(&mut self, id: SessionId, deadline: Nanos) -> bool {
         let entering = self.live.get_mut(&id).and_then(|session| session.entering.as_mut());
         let Some(entering) = entering.filter(|it| it.until == Some(deadline)) else { return false };
@@ -148,7 +148,7 @@ impl Sessions {
         true
     }
 
-    /// Tells a session what is known of the role that its client wants to be.
+    /// Gives a session the verifier and settings of its role, and any reason to refuse the login.
     pub(in crate::session) fn answer_login(&mut self, below: &Below<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let Some(Entering { role: name, database, .. }) = session.entering.take() else { return };
@@ -158,7 +158,7 @@ impl Sessions {
         let other = database.filter(|oid| *oid != FIRST_DATABASE);
         session.pg.see(Dictionary::of(Arc::new(self.catalog.in_database(other))));
         let role = catalog.role(&name);
-        // The narrower comes later, and wins.
+        // More specific settings come later and override the others.
         let mut settings = self.profile.settings.clone();
         if session.door == Door::PgRead {
             settings.extend(OF_READERS.map(|(name, value)| (name.to_owned(), value.to_owned())));
@@ -184,7 +184,7 @@ impl Sessions {
         self.resume(id, Outcome::Login(Box::new(login)));
     }
 
-    /// What proves the password of a name; nobody can prove that of one without a valid password.
+    /// The password verifier for a role name. A name without a valid password gets one that nothing matches.
     fn verifier(&self, below: &Below<'_>, name: &str, role: Option<&Arc<Role>>) -> Verifier {
         let is_valid = |role: &&Arc<Role>| role.valid_until.is_none_or(|end| below.wall_us < end);
         let password = role.filter(is_valid).and_then(|role| role.password.as_deref());
@@ -193,8 +193,10 @@ impl Sessions {
             .unwrap_or_else(|| Verifier::of_nobody(&self.logins.cluster, name))
     }
 
-    /// What the control plane needs to let somebody in: [true, [OID, verifier, whether it is a superuser, [roles
-    /// whose rights it inherits..]]]. The OID is 0 unless there is such a role, and it may log in from there.
+    /// Describes a role for the control plane's authentication, as CBOR.
+    ///
+    /// The form is [true, [OID, verifier, whether it is a superuser, [roles whose rights it inherits..]]].
+    /// The OID is 0 unless the role exists and may log in from the address `from`.
     pub fn role(&self, below: &Below<'_>, name: &str, from: &str) -> Vec<u8> {
         let catalog = self.snapshot();
         let role =
@@ -209,7 +211,7 @@ impl Sessions {
         })
     }
 
-    /// Why a role may begin no session.
+    /// The error for a role that lacks LOGIN or has reached its connection limit.
     fn refusal(&self, role: &Role) -> Option<Error> {
         let name = &role.name;
         if !role.has(Attribute::Login) {
@@ -225,14 +227,14 @@ impl Sessions {
         Some(Error::new(sqlstate::TOO_MANY_CONNECTIONS, message))
     }
 
-    /// A client did not know the password of the role that it wanted to be.
+    /// Records a wrong password for throttling.
     pub(in crate::session) fn was_wrong(&mut self, below: &Below<'_>, id: SessionId, role: String) {
         let session = self.live.get(&id).expect("it has just told");
         self.logins.was_wrong(place_of(&session.from), role, below.now);
     }
 }
 
-/// Why a role may not come into a database from there.
+/// The error for a role that may not connect to a database from this address, if any.
 fn refusal_of(
     database: &Database,
     role: &Role,
@@ -253,8 +255,8 @@ fn refusal_of(
     Some(error.with_detail("User does not have CONNECT privilege."))
 }
 
-/// Whether a role's sessions may begin there (`phantom.login_from`). Whoever comes by a socket of the file system
-/// is on the machine: so nobody locks everybody out.
+/// Whether a role may log in from an address (`phantom.login_from`). Unix sockets are always allowed, so that
+/// the setting cannot lock everybody out.
 fn may_come_from(role: &Role, from: &str) -> bool {
     let said = role.settings.iter().find(|(name, _)| name == LOGIN_FROM);
     let networks = said.and_then(|(_, value)| Networks::read(value));
@@ -262,7 +264,7 @@ fn may_come_from(role: &Role, from: &str) -> bool {
     networks.zip(address).is_none_or(|(networks, address)| networks.contain(address))
 }
 
-/// Where a client comes from: each connection has another port.
+/// The host of a client's address. The port is dropped because it differs for each connection.
 fn place_of(from: &str) -> String {
     from.rsplit_once(':').map_or(from, |(host, _)| host).to_owned()
 }
@@ -285,7 +287,7 @@ mod tests {
         }
         let mut at = |place, now| logins.may_ask_at(key(place).0, key(place).1, now);
         assert_eq!(at("elsewhere", now), now);
-        // However many come at once, they are asked one after the other.
+        // Simultaneous attempts are scheduled one after another.
         assert_eq!([at("here", now), at("here", now)], [now + S, now + 2 * S]);
         let worst = (0..100).map(|_| at("here", now)).max();
         assert_eq!(worst, Some(now + REMEMBERED_NS));

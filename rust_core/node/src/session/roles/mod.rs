@@ -1,7 +1,7 @@
-//! Whom sessions are, and what they may therefore do.
+//! Authentication and authorization of sessions.
 //!
 //! ```text
-//! logins  who may begin a session, and how fast one may guess     rights  what a statement needs
+//! logins  role lookup and throttling of password guesses     rights  privilege checks
 //! ```
 
 pub mod logins;

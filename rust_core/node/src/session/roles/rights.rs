@@ -1,8 +1,8 @@
-//! What a session's role may do: compared with what a statement needs, each time that it runs.
+//! Privilege checks, made each time that a statement runs.
 //!
-//! Plans are shared by all sessions, and rights change while they are kept: so a plan says only what it
-//! touches. Whoever grants or revokes something makes a new version of the table, which plans that were made
-//! for the old one do not get past; so what is revoked on one node is on all.
+//! Plans are shared by all sessions, and privileges change while they are cached, so a plan records only the
+//! objects that it touches. GRANT and REVOKE create a new version of the table, which invalidates plans
+//! bound to the old one. A privilege revoked on one node is thus revoked on all.
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
@@ -12,14 +12,14 @@ use phantom_types::Dictionary;
 
 use super::super::{SessionId, Sessions};
 
-/// In which catalog a session's role was found to be a superuser, and who the session was.
+/// Caches that a session's role is a superuser: the catalog version and the session's identity at the check.
 pub type Almighty = Option<(u64, Arc<str>)>;
 
 impl Sessions {
-    /// Whether the role of a session may do what a statement needs.
+    /// Checks that a session's role has the privileges that a statement needs.
     ///
     /// # Errors
-    /// `42501` if it may not.
+    /// `42501` if it does not.
     pub(in crate::session) fn check_needs(&mut self, id: SessionId, needs: &[Need]) -> Result<()> {
         if needs.is_empty() {
             return Ok(());
@@ -43,7 +43,7 @@ impl Sessions {
     }
 }
 
-/// The OID of a role; that of nobody if it has gone meanwhile.
+/// The OID of a role, or `u32::MAX`, which matches none, if it has been dropped.
 pub fn role_of(catalog: &CatalogSnapshot, name: &str) -> u32 {
     catalog.role(name).map_or(u32::MAX, |role| role.oid)
 }

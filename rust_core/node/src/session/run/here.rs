@@ -13,10 +13,10 @@ use crate::session::slow::Wait;
 use crate::session::state::Running;
 use crate::session::{Below, SessionId, Sessions};
 
-/// A query that reads no stored row and that a worker has run.
+/// A worker's result for a query that reads no stored row.
 pub(in crate::session) struct LocalRun {
     session: SessionId,
-    /// The session may be at its next by now.
+    /// The statement's number, since the session may have moved on.
     statement: u64,
     result: Result<(Vec<Delivery>, Finished), Error>,
 }
@@ -119,7 +119,7 @@ impl Storage for NoStorage {
     }
 }
 
-/// All rows at once, which wait for the client together. Between two steps it may be told to end.
+/// Runs a query to completion and buffers all of its rows. Checks for cancellation between steps.
 fn run_without_storage(
     input: FragmentInput,
     is_cancelled: &AtomicBool,

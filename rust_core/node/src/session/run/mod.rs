@@ -1,8 +1,9 @@
-//! Statements that run: by key as a flow at once, else as the control plane decides.
+//! Execution of statements. A statement by key goes to its leader at once; the control plane routes most
+//! others.
 //!
 //! ```text
-//! here  what reads no stored row, on a worker     news  rows and ends, on their way to sessions
-//! placing  whether a query goes to one group or spans several
+//! here     queries that read no stored row     news         delivery of rows and outcomes to sessions
+//! placing  one group or several for a query    shard_views  the live relations of Citus
 //! ```
 
 mod here;
@@ -34,12 +35,11 @@ use crate::replication::refuse_unnamed;
 use crate::span::Request;
 pub(super) use here::LocalRun;
 
-/// How often a statement is bound again because the schema changed.
+/// The limit on how often a statement is bound again after schema changes.
 const REBOUND_MAX: u32 = 8;
 
 impl Sessions {
-    /// Begins a statement with its values; how often it was bound for a schema that has changed is told
-    /// by what it is begun `again` for.
+    /// Starts a statement, for the first time or after it was bound again.
     pub(super) fn begin(&mut self, below: &mut Below<'_>, id: SessionId, begun: Again) {
         let is_current = plans::is_current(&begun.statement, &self.catalog_of(id));
         let session = self.live.get_mut(&id).expect("it has just asked");
@@ -81,7 +81,7 @@ impl Sessions {
                 self.fail_running(below, id, error);
                 return;
             }
-            // What was granted on another node may not be known here yet.
+            // A privilege granted through another node may not be applied here yet.
             let session = self.live.get_mut(&id).expect("it has just asked");
             session.again = Some(Again { statement, parameters, is_part, rebound: 1, values });
             session.timing.wait(below.now, Some(Wait::Text));
@@ -100,7 +100,7 @@ impl Sessions {
             Body::Query(planned) => self.begin_query(below, id, planned, &parameters),
             Body::Schema(_) => self.begin_change(below, id),
             Body::Lock(lock) => self.begin_locking(below, id, lock),
-            // What it was about has gone since its session has asked.
+            // The statement's object has disappeared since the session requested the run.
             Body::Empty => {
                 let end = Outcome::Done { rows: 0, notices: Vec::new() };
                 self.end_running(below, id, end);
@@ -111,7 +111,7 @@ impl Sessions {
         }
     }
 
-    /// A session is at something new from now on; returns its number.
+    /// Makes `running` the session's current statement and sets its timeout. Returns its number.
     pub(super) fn run_next(&mut self, below: &Below<'_>, id: SessionId, running: Running) -> u64 {
         let session = self.live.get_mut(&id).expect("it has just asked");
         let timeout = session.pg.settings().statement_timeout_ms();
@@ -144,7 +144,7 @@ impl Sessions {
                 self.follow(below, id, Route { catalog_version: 0, group: None });
             }
             Some(point) if planned.tables.is_empty() && planned.sequences.is_empty() => {
-                // It reads nothing: it is run where it is, unless that takes long.
+                // The query reads no table, so evaluate it inline unless that takes long.
                 let eval = match self.eval_here(id, planned) {
                     Ok(eval) => EvalContext { meter: Meter::brief(), ..eval },
                     Err(error) => return self.fail_running(below, id, error),
@@ -188,7 +188,7 @@ impl Sessions {
                     Route { catalog_version: 0, group: Some(self.catalog.group()) },
                 );
             }
-            // It touches no other table, however many rows it has.
+            // An INSERT that touches one table needs no routing, however many rows it has.
             None if matches!(planned.query.command, Command::Insert(_))
                 && planned.tables.len() == 1 =>
             {
@@ -200,7 +200,7 @@ impl Sessions {
                     Err(refused) => self.fail_running(below, id, refused.told()),
                 }
             }
-            // Its values are given out there.
+            // Sequence values are handed out by the leader of the catalog's group.
             None if planned.tables.is_empty() && !planned.sequences.is_empty() => {
                 self.start_at_table(below, id, planned, false);
             }
@@ -217,8 +217,7 @@ impl Sessions {
         }
     }
 
-    /// Gives a query of one table to the leader of the group that has its rows, and one of none to that
-    /// of the catalog.
+    /// Sends a query to the leader of its table's group, or of the catalog's group if it has no table.
     fn start_at_table(
         &mut self,
         below: &mut Below<'_>,
@@ -236,8 +235,7 @@ impl Sessions {
         }
     }
 
-    /// Runs a session's query where it was decided. One that reads the catalog sees what any node has
-    /// committed to it.
+    /// Runs a query along its route. A query that reads the catalog first waits for the newest one.
     fn follow(&mut self, below: &mut Below<'_>, id: SessionId, route: Route) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let Some(running) = &session.running else { return };
@@ -254,7 +252,7 @@ impl Sessions {
         }
     }
 
-    /// The catalog is new, or cannot be had: a query that waited for it goes on, if it is still wanted.
+    /// Resumes or fails a query that waited for the newest catalog, unless it was abandoned meanwhile.
     pub(super) fn may_read_catalog(
         &mut self,
         below: &mut Below<'_>,
@@ -280,7 +278,7 @@ impl Sessions {
         }
     }
 
-    /// Gives a session's query to the leader of a group.
+    /// Sends a session's query to the leader of a group.
     fn start_flow(&mut self, below: &mut Below<'_>, id: SessionId, group: GroupId, is_point: bool) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
@@ -294,7 +292,8 @@ impl Sessions {
         self.give(below, id, group, Work::Query(Box::new(query)));
     }
 
-    /// Gives what a session's statement comes to to the leader of a group.
+    /// Sends a statement's work to the leader of a group. Takes a snapshot of all groups first if it needs
+    /// one, and runs a query as a spanning job if one group cannot serve it.
     pub(super) fn give(
         &mut self,
         below: &mut Below<'_>,
@@ -342,7 +341,7 @@ impl Sessions {
         below.tell(Input::Start(start));
     }
 
-    /// The control plane's answer to an event.
+    /// Handles the control plane's answer to an event.
     ///
     /// # Errors
     /// `XX000` for an answer that does not decode.
@@ -373,7 +372,8 @@ impl Sessions {
         Ok(())
     }
 
-    /// Binds the running statement again if its schema changed under it; whether it did.
+    /// Binds the running statement again if `error` reports a stale schema. Returns whether the error was
+    /// handled.
     pub(super) fn bind_again_for(
         &mut self,
         below: &mut Below<'_>,
@@ -409,7 +409,8 @@ impl Sessions {
         true
     }
 
-    /// The statement was bound again: runs it, if its result looks as it was promised or nobody was told yet.
+    /// Runs a statement that was bound again, if its result type is unchanged or the client has not seen it
+    /// yet.
     pub(super) fn run_again(
         &mut self,
         below: &mut Below<'_>,

@@ -1,4 +1,4 @@
-//! What comes of a statement that runs: rows and its end, on their way to its session.
+//! Delivery of a running statement's rows and outcome to its session.
 
 use phantom_base::{Error, Severity};
 use phantom_wire::pg::Outcome;
@@ -9,7 +9,7 @@ use crate::session::transaction::Snapshot;
 use crate::session::{Below, SessionId, Sessions};
 
 impl Sessions {
-    /// What a statement of a session has from its leader.
+    /// Handles a result that the gateway has received for a session's statement.
     pub fn news(&mut self, below: &mut Below<'_>, id: SessionId, statement: u64, news: News) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let is_of = |running: &&mut Running| running.number == statement && running.is_given;
@@ -89,7 +89,8 @@ impl Sessions {
         self.hand_over(below, id);
     }
 
-    /// A part of a statement has ended. A schema change may have more.
+    /// Ends a statement after one of its requests, unless it is a schema change with further
+    /// phases.
     fn part_ended(&mut self, below: &mut Below<'_>, id: SessionId, end: Outcome) {
         if !self.has_taken_schemas(id, &end)
             && let Some(end) = self.enforce(below, id, end)
@@ -98,7 +99,7 @@ impl Sessions {
         }
     }
 
-    /// Gives a session rows or the end of its statement, if it waits for them.
+    /// Passes the next batch of rows, or the outcome, to a session that waits for it.
     pub(in crate::session) fn hand_over(&mut self, below: &mut Below<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let Some(running) = session.running.as_mut().filter(|running| running.wanted) else {

@@ -80,7 +80,7 @@ impl Sessions {
         self.submit_job(below, id, Request::Query(Box::new(query)));
     }
 
-    /// The session as a spanning job must know it.
+    /// The session's state that a spanning job needs.
     pub(in crate::session) fn caller(&mut self, below: &mut Below<'_>, id: SessionId) -> Caller {
         let transaction = self.needs_transaction(id, None).then(|| {
             let (level, read_ts) = self.isolation(below, id);
@@ -96,7 +96,7 @@ impl Sessions {
         }
     }
 
-    /// Gives a spanning job out for a session's statement.
+    /// Submits a spanning job for a session's statement.
     pub(in crate::session) fn submit_job(
         &mut self,
         below: &mut Below<'_>,

@@ -11,7 +11,7 @@ use crate::catalog::Catalog;
 use crate::health::Profile;
 use crate::session::{Below, SessionId, Sessions};
 
-/// The cluster as a query finds it. A worker makes the rows, since sizes may need the disk.
+/// The cluster's state for one query. A worker builds the rows, since sizes may need the disk.
 pub(super) struct ShardViews {
     tables: Arc<CatalogSnapshot>,
     sizes: Catalog,
@@ -20,7 +20,7 @@ pub(super) struct ShardViews {
 }
 
 impl Sessions {
-    /// `None` unless the query reads such a relation.
+    /// Captures the cluster's state, or returns `None` if the query reads no such relation.
     pub(super) fn shard_views(
         &mut self,
         below: &Below<'_>,

@@ -1,10 +1,10 @@
-//! The transaction that a session is in, for as long as it is not committed.
+//! A session's open transaction.
 //!
-//! Its writes are here: leaders have locked their rows, and are sent what was written with each statement.
-//! What a leader has of it may be lost at any time; the commit says then whether it was needed.
+//! Its writes are buffered here. Leaders hold the row locks, and receive the buffered writes with each
+//! statement. A leader may lose its state at any time; the commit then detects whether the loss matters.
 //!
 //! ```text
-//! writes  its rows in each group, and savepoints     commit  its end
+//! writes  buffered writes by group, and savepoints     commit  COMMIT
 //! ```
 
 mod commit;
@@ -38,8 +38,7 @@ impl Sessions {
         })
     }
 
-    /// Makes a statement that would have been a transaction by itself the first part of one, which
-    /// commits after it: it writes in several groups.
+    /// Wraps an autocommit statement that writes to several groups in a transaction, which commits after it.
     pub(super) fn begin_implicit_transaction(&mut self, below: &mut Below<'_>, id: SessionId) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
@@ -50,7 +49,8 @@ impl Sessions {
         }
     }
 
-    /// Whether the leader of a group, or of any, must know a session's transaction to run its statement.
+    /// Whether the leader of `group`, or of any group if `None`, needs the transaction's state to run the
+    /// statement.
     pub(super) fn needs_transaction(&self, id: SessionId, group: Option<GroupId>) -> bool {
         let session = self.live.get(&id).expect("its statement runs");
         let running = session.running.as_ref().expect("its statement runs");
@@ -75,7 +75,7 @@ impl Sessions {
             && matches!(self.isolation(below, id), (level, None) if level > Level::ReadCommitted)
     }
 
-    /// What the leader of a group must know of a session's transaction, which begins if there is none.
+    /// The transaction's state for a request to a group. Begins the transaction if there is none.
     pub(super) fn whole_part(
         &mut self,
         below: &mut Below<'_>,
@@ -102,7 +102,7 @@ impl Sessions {
         let is_step = running.query().is_some() && session.pg.reads_newest_rows();
         let transaction = self.transaction(below, id);
         if !std::mem::replace(&mut transaction.has_begun, true) {
-            // A savepoint may have come before SET TRANSACTION, a query has not.
+            // SET TRANSACTION may follow a savepoint, but not a query, so the level is fixed only now.
             transaction.state.level = level;
         }
         if enforces || settles || is_step {
@@ -112,14 +112,14 @@ impl Sessions {
         (transaction.state.level, transaction.state.read_ts)
     }
 
-    /// A leader has run a statement of a session's transaction, which goes on.
+    /// Adds the writes that a leader has returned to the session's open transaction.
     pub(super) fn keep_writes(&mut self, id: SessionId, kept: Kept) -> Outcome {
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let group = running.expect("the caller looked it up").group;
         self.keep_spanned(id, Spanned { count: kept.count, kept: vec![(group, kept)] })
     }
 
-    /// The same for a statement that any number of leaders have taken part in.
+    /// Like `keep_writes`, for a statement that any number of leaders took part in.
     pub(super) fn keep_spanned(
         &mut self,
         id: SessionId,
@@ -157,7 +157,7 @@ impl Sessions {
         }
     }
 
-    /// The catalog as a session sees it: what is applied, under what its transaction has changed.
+    /// The catalog as a session sees it: the applied catalog with its transaction's changes on top.
     pub(super) fn catalog_of(&mut self, id: SessionId) -> Arc<CatalogSnapshot> {
         let session = self.live.get_mut(&id).map(|session| &mut **session);
         let database = session.as_ref().and_then(|it| it.pg.settings().other_database());
@@ -183,8 +183,8 @@ impl Sessions {
         catalog
     }
 
-    /// What a session's change of the catalog is decided by, and the database that it is made in; what is of the
-    /// whole cluster is decided by all that there is.
+    /// The catalog against which a schema change is decided, and its database. Cluster-wide changes use the
+    /// catalog of all databases.
     pub(super) fn catalog_for(
         &mut self,
         id: SessionId,
@@ -207,7 +207,7 @@ impl Sessions {
         seen.unwrap_or_else(|| self.snapshot())
     }
 
-    /// Takes a session's transaction, which is over for it: it sees the applied catalog again.
+    /// Removes a session's transaction, and resets its view to the applied catalog.
     fn take_transaction(&mut self, id: SessionId) -> Option<Box<Transaction>> {
         let session = self.live.get_mut(&id)?;
         let transaction = session.transaction.take()?;
@@ -218,7 +218,7 @@ impl Sessions {
         Some(transaction)
     }
 
-    /// Nothing of a session's transaction has happened.
+    /// Rolls back a session's transaction, and releases its locks at the leaders.
     pub(super) fn roll_back(&mut self, below: &mut Below<'_>, id: SessionId) {
         if let Some(transaction) = self.take_transaction(id) {
             below.tell(Input::End(transaction.id()));

@@ -1,4 +1,4 @@
-//! What a transaction has written in each group, and how savepoints take it back.
+//! A transaction's buffered writes in each group, and their rollback to savepoints.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
@@ -19,46 +19,46 @@ type Left = Vec<(Vec<u8>, Option<Mode>)>;
 
 /// A transaction of several statements, or of one that writes in several groups.
 pub struct Transaction {
-    /// What leaders must know of it.
+    /// The state that is sent to leaders.
     pub(super) state: gateway::Transaction,
     /// Whether a leader has run a statement of it, which fixes its isolation level.
     pub(super) has_begun: bool,
-    /// Its snapshot, if this node has chosen that.
+    /// The snapshot, if this node chose it rather than a leader.
     pub(in crate::session) snapshot: Option<Snapshot>,
     /// The tables that it has written, by the group of the writes.
     pub(super) tables: Vec<(GroupId, BoundTable)>,
-    /// The advisory locks that it has.
+    /// The transaction-level advisory locks.
     pub locks: OwnLocks,
     /// Whether it may have changed the catalog.
     pub(in crate::session) changes_catalog: bool,
-    /// The catalog as it sees it, made for this applied version and revision of its writes.
+    /// The transaction's view of the catalog, cached for this applied version and revision of its writes.
     pub(super) catalog: Option<((u64, u64), Arc<CatalogSnapshot>)>,
-    /// The innermost is the last.
+    /// The savepoints, innermost last.
     savepoints: Vec<Savepoint>,
-    /// For its rows, and for those that savepoints bring back.
+    /// Memory for the buffered writes and the savepoints' undo data.
     pub(super) memory: Share,
 }
 
 /// A snapshot of all groups.
 pub struct Snapshot {
-    /// Keeps its versions on this node.
+    /// Pins the snapshot's versions on this node.
     pub reading: Reading,
-    /// A catalog that is not newer than it.
+    /// A catalog that is not newer than the snapshot.
     pub catalog: Arc<CatalogSnapshot>,
 }
 
-/// The state at a savepoint, as far as it has changed since and before the next one.
+/// The undo data for the changes between a savepoint and the next one.
 struct Savepoint {
     /// The former rows under the keys that were written since.
     before: Map<(GroupId, Vec<u8>), Option<Own>>,
     bytes: usize,
-    /// How many tables were written then.
+    /// The number of written tables at the savepoint.
     tables: usize,
-    /// The intents of each group then.
+    /// The intents of each group at the savepoint.
     intents: Map<GroupId, Arc<[u64]>>,
-    /// How many advisory locks it had.
+    /// The number of advisory locks at the savepoint.
     locks: usize,
-    /// Flows from this one on came after it: their leaders know what they have locked.
+    /// The first flow after the savepoint. Leaders know which locks each flow took.
     flow: FlowId,
 }
 
@@ -88,32 +88,32 @@ impl Transaction {
         }
     }
 
-    /// Its id.
+    /// The transaction's id.
     pub fn id(&self) -> TxnId {
         self.state.txn
     }
 
-    /// What leaders must know of it.
+    /// The state that is sent to leaders.
     pub fn state(&self) -> &gateway::Transaction {
         &self.state
     }
 
-    /// It reads this snapshot from now on.
+    /// Sets the snapshot that the transaction reads from now on.
     pub fn set_snapshot(&mut self, snapshot: Snapshot) {
         self.state.read_ts = Some(snapshot.reading.at());
         self.snapshot = Some(snapshot);
     }
 
-    /// What it has written in the group of the catalog.
+    /// The buffered writes in the catalog's group.
     pub(super) fn catalog_rows(&self) -> Option<&Overlay> {
         self.state.groups.get(&GroupId::ROWS).map(|written| &*written.overlay)
     }
 
-    /// Takes what a statement over these tables has written in a group.
+    /// Buffers the writes that a statement on these tables has made in a group. Returns its row count.
     ///
     /// # Errors
-    /// `54000` for more than one entry holds, `53200` where the node has no room for it, `XX000` for what
-    /// no leader writes.
+    /// `54000` if they exceed one entry, `53200` if memory is exhausted, `XX000` for an inconsistent
+    /// write.
     pub fn keep(
         &mut self,
         group: GroupId,
@@ -129,7 +129,8 @@ impl Transaction {
             return Ok(kept.count);
         }
         let written = self.state.groups.entry(group).or_default();
-        // A second grant says that the first was lost, which the commit will find.
+        // A different grant means that the first was lost. Keep the first, so that the commit detects
+        // that.
         written.grant = written.grant.or(kept.grant);
         if !has_rows {
             return Ok(kept.count);
@@ -168,7 +169,7 @@ impl Transaction {
         Ok(kept.count)
     }
 
-    /// Sets a savepoint before a flow.
+    /// Sets a savepoint. `flow` is the first flow that follows it.
     pub(super) fn save(&mut self, flow: FlowId) {
         let groups = self.state.groups.iter().filter(|(_, written)| !written.intents.is_empty());
         self.savepoints.push(Savepoint {
@@ -181,8 +182,8 @@ impl Transaction {
         });
     }
 
-    /// Takes back what was written since a savepoint, which stays. Returns what is left of the
-    /// advisory locks that were taken since, and the first flow since.
+    /// Undoes the writes since a savepoint, which remains set. Returns the advisory locks to release or
+    /// downgrade, and the first flow to undo.
     pub(super) fn roll_back_to(&mut self, savepoint: usize) -> (Left, FlowId) {
         let (mut has_locked, mut from) = (self.locks.len(), FlowId::MAX);
         for mut undone in self.savepoints.drain(savepoint..).rev() {
@@ -201,7 +202,7 @@ impl Transaction {
         (left, from)
     }
 
-    /// Forgets a savepoint and those within it; the one around it brings back what they would have.
+    /// Releases a savepoint and those within it. The enclosing savepoint inherits their undo data.
     pub(super) fn release(&mut self, savepoint: usize) {
         let released = self.savepoints.split_off(savepoint);
         let Some(around) = self.savepoints.last_mut() else { return };
@@ -210,7 +211,7 @@ impl Transaction {
         }
     }
 
-    /// Whether it has written a row of the catalog's group under a whole key.
+    /// Whether the transaction has written this full key in the catalog's group.
     pub fn has_written_at(&self, key: &[u8]) -> bool {
         self.catalog_rows().is_some_and(|rows| rows.get(key).is_some())
     }
@@ -220,7 +221,7 @@ impl Transaction {
         self.state.groups.values().any(gateway::Written::has_rows)
     }
 
-    /// Takes its idempotency keys back if it has written nothing else.
+    /// Removes the idempotency keys from the writes if the transaction has written nothing else.
     pub(super) fn leave_unused_keys(&mut self) {
         let is_key = |key: &Vec<u8>| key.starts_with(&RelationId::OUTCOMES.prefix());
         let has_only_keys = self.state.groups.values().all(|written| {
