@@ -310,7 +310,7 @@ impl Catalog {
                 match schema_row(entry.row) {
                     Some((version, oid)) if set == FIRST_SET => _ = schema.insert(oid, version),
                     Some((version, oid)) => {
-                        _ = self.shard_schemas.lock().insert((set, oid), version)
+                        self.shard_schemas.lock().insert((set, oid), version);
                     }
                     None => {}
                 }

@@ -24,6 +24,9 @@ use crate::replication::{Applied, Observer};
 
 const KEYSPACE: Keyspace = Keyspace::PREPARED;
 
+type NewRow = Option<Arc<[u8]>>;
+type Table = Map<(GroupId, TxnId), Arc<Record>>;
+
 /// One group's record of a transaction that commits across groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -41,7 +44,7 @@ pub struct Part {
     /// Whether the transaction's reads must stay valid until it is resolved.
     pub is_serializable: bool,
     /// The rows to write, by whole key, in key order. `None` deletes.
-    pub rows: Vec<(Vec<u8>, Option<Arc<[u8]>>)>,
+    pub rows: Vec<(Vec<u8>, NewRow)>,
     /// The locks that it holds.
     pub locks: Vec<(Vec<u8>, Mode)>,
     /// The timestamps of its intents.
@@ -124,7 +127,7 @@ fn parse_key(key: &[u8]) -> Option<(GroupId, TxnId)> {
 /// The records that this node has applied, of all groups. Clones share one table.
 #[derive(Clone)]
 pub struct Records {
-    table: Arc<Mutex<Map<(GroupId, TxnId), Arc<Record>>>>,
+    table: Arc<Mutex<Table>>,
     /// Holds collection and replica reads back below prepared parts.
     horizon: Arc<Horizon>,
 }

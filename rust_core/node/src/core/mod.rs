@@ -118,6 +118,22 @@ pub struct NodeCore {
     opened_at: Nanos,
 }
 
+/// Gives a node's sessions their clock, randomness and login secrets.
+fn configure(
+    sessions: &mut Sessions,
+    settings: &NodeSettings,
+    replication: &Replication,
+    clock: &Arc<dyn Clock>,
+    random: &mut dyn Random,
+) {
+    sessions.live_in(replication.incarnation());
+    sessions.tell_of_slow(settings.slow_statement_ns);
+    sessions.tell_times_by(Arc::clone(clock));
+    sessions.draw_from(SeededRandom::drawn(&mut *random));
+    let secret = std::array::from_fn(|_| random.next_u64().to_be_bytes()[0]);
+    sessions.log_in_with(Logins::new(replication.charter(), secret));
+}
+
 impl NodeCore {
     /// Opens a formed directory.
     ///
@@ -160,8 +176,7 @@ impl NodeCore {
         .map_err(|error| answer(&error))?;
         let node = replication.node();
         let engine = Arc::clone(replication.engine());
-        let members: Vec<NodeId> =
-            replication.formation().members.iter().map(|member| member.node).collect();
+        let members: Vec<_> = replication.formation().members.iter().map(|it| it.node).collect();
         catalog.place(Placement::of(replication.groups(), &members));
         catalog.load(&engine)?;
         records::load(&engine, &horizon)?;
@@ -170,34 +185,19 @@ impl NodeCore {
         let memory = Account::new(settings.sql_memory_bytes);
         let account = Some(Arc::clone(&memory));
         let of_query = QueryMemory { bytes: QUERY_MEMORY_BYTES, account };
-        let span_resources = Resources {
-            engine: Arc::clone(&engine),
-            horizon: Arc::clone(&horizon),
-            catalog: catalog.clone(),
-            memory: of_query.clone(),
-            runtime: Arc::clone(&runtime),
-            clock: Arc::clone(&clock),
-            intents_from_bytes: settings.intents_from_bytes,
-            repeats: 0,
-            random: SeededRandom::drawn(&mut *random),
-        };
+
         let mut shared = Shared::new(node, engine, catalog.clone(), horizon, of_query.clone());
         shared.commits = commits;
         shared.records = parts.clone();
         shared.random = SeededRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.clock = Some(Arc::clone(&clock));
-        let worked = runtime.mailbox();
+        let span_resources = Resources::beside(&mut shared, &runtime, &clock);
         let workers = Arc::clone(&runtime);
         let mut sessions = Sessions::new(node.0, settings.sessions_max, catalog.clone(), workers);
-        sessions.live_in(replication.incarnation());
-        sessions.tell_of_slow(settings.slow_statement_ns);
-        sessions.tell_times_by(Arc::clone(&clock));
-        sessions.draw_from(SeededRandom::drawn(&mut *random));
-        let secret = std::array::from_fn(|_| random.next_u64().to_be_bytes()[0]);
-        sessions.log_in_with(Logins::new(replication.charter(), secret));
+        configure(&mut sessions, settings, &replication, &clock, &mut *random);
         Ok(Self {
-            leaders: Leaders::new(shared, worked),
+            leaders: Leaders::new(shared, runtime.mailbox()),
             parts: Parts::new(of_query.share()),
             gateway: Gateway::new(node, of_query),
             spans: Spans::new(&runtime, settings.intents_from_bytes),

@@ -77,9 +77,10 @@ impl Flow {
                 Call::Local { planned, .. } => planned.query.is_write(),
                 Call::Remote { .. } => unreachable!("a gateway gives out what was bound here"),
             },
-            Work::ReadRows(_) | Work::Advisory(_) | Work::Locks | Work::Ask(_) => false,
             Work::WriteRows(_) | Work::Commit(_) | Work::Shard(ShardWork::Prepare(_)) => true,
-            Work::Shard(_) => false,
+            Work::ReadRows(_) | Work::Advisory(_) | Work::Locks | Work::Ask(_) | Work::Shard(_) => {
+                false
+            }
         };
         let is_write = writes && fragment.finish == Finish::Commit;
         Self {

@@ -115,7 +115,7 @@ impl GroupLeader {
             return;
         }
         let has_intents = !self.get(request).intents.is_empty();
-        if self.shards.prepared.has_reader_of(puts.iter().map(|put| &put.key), has_intents) {
+        if self.shards.prepared.has_reader_of(&puts.iter().map(|put| &put.key), has_intents) {
             // That part may commit above this write, and its reads must hold until then.
             self.look_again_later(request, Some(answer));
             return self.shards.parked.push(request);

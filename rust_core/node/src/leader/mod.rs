@@ -223,32 +223,24 @@ impl GroupLeader {
         if self.is_answered_at_once(context, origin, &fragment) {
             return;
         }
-        if !self.has_locks_of(fragment.held) {
-            return context.reply(origin, Reply::Failed(lost_advisory_locks()));
-        }
-        if self.has_lost_intents(&fragment) {
-            return context.reply(origin, Reply::Failed(lost_locks()));
+        if let Some(error) = self.lost_state(&fragment) {
+            return context.reply(origin, Reply::Failed(error));
         }
         let prepare = match &fragment.work {
             Work::Shard(ShardWork::Prepare(prepare)) => Some(prepare.clone()),
             _ => None,
         };
-        if prepare.as_ref().is_some_and(|it| self.receipt_of(fragment.txn) != Some(it.receipt)) {
-            return context.reply(origin, Reply::Failed(lost_registration()));
-        }
+
         let Some(overlay) = self.written_before(&fragment) else {
             return context.reply(origin, Reply::NeedPlan);
         };
         let Fragment { grant, held, lock_timeout_ms, pid, visit, .. } = fragment;
         let Fragment { txn, level, read_ts, intents, finish, known, budget, mut work, .. } =
             fragment;
-        if let Work::Query(query) = &mut work
-            && level > Level::ReadCommitted
-        {
-            // Execution in steps checks row versions before it writes, to the overlay or as intents.
-            query.is_point &= overlay.size_bytes() <= context.shared.intents_from_bytes / 2;
-        }
         if let Work::Query(query) = &mut work {
+            // Execution in steps checks row versions before it writes, to the overlay or as intents.
+            let is_small = overlay.size_bytes() <= context.shared.intents_from_bytes / 2;
+            query.is_point &= is_small || level == Level::ReadCommitted;
             query.defers = finish == Finish::Keep;
         }
         let catalog_version = fragment.catalog_version;
@@ -282,11 +274,8 @@ impl GroupLeader {
             mark: 0,
             staleness,
         };
-        let wants_receipt = match visit {
-            Visit::Untracked => false,
-            Visit::First => true,
-            Visit::Again => !self.transactions.contains_key(&txn),
-        };
+        let wants_receipt =
+            visit == Visit::First || visit == Visit::Again && !self.transactions.contains_key(&txn);
         let part = (self.enter(scope, origin, (commits, visit)), overlay);
         if let Some(receipt) = self.receipt_of(txn).filter(|_| wants_receipt && !commits) {
             context.reply(origin, Reply::Registered(receipt));
@@ -297,6 +286,18 @@ impl GroupLeader {
         self.active.insert(request, Box::new(active));
         self.by_origin.insert(origin, request);
         self.begin(context, request);
+    }
+
+    /// The error for a request that relies on locks, intents or a registration that this leader lacks.
+    fn lost_state(&self, fragment: &Fragment) -> Option<phantom_base::Error> {
+        match &fragment.work {
+            _ if !self.has_locks_of(fragment.held) => Some(lost_advisory_locks()),
+            _ if self.has_lost_intents(fragment) => Some(lost_locks()),
+            Work::Shard(ShardWork::Prepare(prepare)) => {
+                (self.receipt_of(fragment.txn) != Some(prepare.receipt)).then(lost_registration)
+            }
+            _ => None,
+        }
     }
 
     /// Answers work that needs no `Active`. Returns whether the work was answered.
@@ -434,7 +435,7 @@ impl GroupLeader {
                 Stage::Latches => self.latched(context, next),
                 Stage::Intents(at) => self.has_waited(context, next, at),
                 Stage::InFlight(stamp, term) => {
-                    self.has_awaited_commits(context, next, stamp, term)
+                    self.has_awaited_commits(context, next, stamp, term);
                 }
                 Stage::Prepared => self.latch(context, next),
                 Stage::Blocked => self.unblocked(context, next),

@@ -28,6 +28,7 @@ use super::{Context, ENTRY_BYTES_MAX, GroupLeader, Replica, RequestId};
 
 /// A point plan with its parameters and the keys that it touches.
 #[derive(Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct PointJob {
     planned: Arc<Planned>,
     parameters: Arc<[Datum]>,
@@ -197,14 +198,7 @@ pub(super) fn query_job(
     let mut eval = EvalContext { draws: Draws::of(&mut context.shared.random), ..eval };
     let database = eval.format.names.database();
     if matches!(call, Call::Remote { .. }) {
-        // Relation names are not sent: every node has the catalog.
-        let (path, asker) = (eval.format.names.path().cloned(), eval.format.names.asker());
-        let catalog = context.shared.catalog.seen_by(own, database)?;
-        if database.is_some() {
-            eval.database = catalog.database().name.as_str().into();
-        }
-        let names = Dictionary::of(catalog).along(path).asked_by(asker).in_database(database);
-        Arc::make_mut(&mut eval.format).names = names;
+        use_local_names(context, &mut eval, own)?;
     }
     let Some(planned) = context.shared.planned(&call, own, database)? else { return Ok(None) };
     // A statement that scans locks its rows afterwards, but must see the rows of whoever holds its table.
@@ -267,6 +261,19 @@ pub(super) fn query_job(
         job.touched = touched?;
     }
     Ok(Some(Job::Point(job)))
+}
+
+/// Resolves the names of a remote query by this node's catalog: relation names are not sent.
+fn use_local_names(context: &Context<'_>, eval: &mut EvalContext, own: &Overlay) -> Result<()> {
+    let database = eval.format.names.database();
+    let (path, asker) = (eval.format.names.path().cloned(), eval.format.names.asker());
+    let catalog = context.shared.catalog.seen_by(own, database)?;
+    if database.is_some() {
+        eval.database = catalog.database().name.as_str().into();
+    }
+    let names = Dictionary::of(catalog).along(path).asked_by(asker).in_database(database);
+    Arc::make_mut(&mut eval.format).names = names;
+    Ok(())
 }
 
 /// Generates row ids from the node id and the clock, for an INSERT into a table without a primary key.

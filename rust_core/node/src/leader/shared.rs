@@ -26,7 +26,7 @@ const PLANS: Bounds = Bounds { count: 4_096, bytes: 8 << 20, largest: PLAN_BYTES
 /// State common to all groups of a node.
 pub struct Shared {
     node: NodeId,
-    pub(super) engine: Arc<Engine>,
+    pub(crate) engine: Arc<Engine>,
     /// The garbage collection horizon of row versions.
     pub horizon: Arc<Horizon>,
     /// Recently committed transactions.
@@ -37,7 +37,7 @@ pub struct Shared {
     pub has_long_wait: bool,
     /// How many deadlocks across groups were broken here.
     pub deadlocks: u64,
-    pub(super) catalog: Catalog,
+    pub(crate) catalog: Catalog,
     /// Memory limits and accounting for queries.
     pub memory: QueryMemory,
     plans: Cache<u128, Arc<Planned>>,

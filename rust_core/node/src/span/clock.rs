@@ -29,7 +29,7 @@ impl ClockRounds {
     }
 
     /// The round to send to all peers now, given that statements wait.
-    pub fn to_send(&mut self, now: Nanos) -> Option<u64> {
+    pub fn take_due(&mut self, now: Nanos) -> Option<u64> {
         let is_due = self.wanted > self.sent.0 || now >= self.resend_at();
         is_due.then(|| {
             self.sent = (self.wanted, now);
@@ -65,13 +65,13 @@ mod tests {
     fn a_statement_does_not_use_a_round_that_was_sent_before_it_arrived() {
         let mut rounds = ClockRounds::default();
         let first = rounds.join();
-        assert_eq!(rounds.to_send(0), Some(first));
+        assert_eq!(rounds.take_due(0), Some(first));
         let second = rounds.join();
         rounds.note_answer(NodeId(2), first);
         assert!(rounds.is_complete(first, 3));
         assert!(!rounds.is_complete(first, 5));
         assert!(!rounds.is_complete(second, 3));
-        assert_eq!((rounds.to_send(1), rounds.to_send(2)), (Some(second), None));
-        assert_eq!(rounds.to_send(1 + RESEND_NS), Some(second));
+        assert_eq!((rounds.take_due(1), rounds.take_due(2)), (Some(second), None));
+        assert_eq!(rounds.take_due(1 + RESEND_NS), Some(second));
     }
 }

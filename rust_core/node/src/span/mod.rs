@@ -33,6 +33,7 @@ use self::statement::Statement;
 pub use self::writes::tables_in;
 use crate::catalog::Catalog;
 use crate::gateway::{self, Gateway, Input, LEADER_WAIT_NS, News, Owner, Start};
+use crate::leader::Shared;
 use crate::leader::work::{FlowId, Held, Kept, Level, ShardReply, ShardWork, Work};
 use crate::leader::{Running, Stepped};
 use crate::replication::Replication;
@@ -433,7 +434,7 @@ impl Spans {
     /// The clock round to send to all peers, if one is due.
     pub fn round_to_send(&mut self, now: Nanos) -> Option<u64> {
         let is_wanted = self.queues.waiting.values().any(|wait| matches!(wait, Wait::Clock(..)));
-        is_wanted.then(|| self.queues.rounds.to_send(now)).flatten()
+        is_wanted.then(|| self.queues.rounds.take_due(now)).flatten()
     }
 
     /// When time alone makes a difference again.
@@ -492,4 +493,21 @@ fn no_majority() -> Error {
     let message = "cannot take a snapshot: a majority of the nodes does not answer";
     Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
         .with_hint("Nothing was done. See `phantomdb status` for the members that are missing.")
+}
+
+impl Resources {
+    /// Takes the engine, the catalog and the limits that this node's leaders use.
+    pub fn beside(leaders: &mut Shared, runtime: &Arc<Runtime>, clock: &Arc<dyn Clock>) -> Self {
+        Self {
+            engine: Arc::clone(&leaders.engine),
+            horizon: Arc::clone(&leaders.horizon),
+            catalog: leaders.catalog.clone(),
+            memory: leaders.memory.clone(),
+            runtime: Arc::clone(runtime),
+            clock: Arc::clone(clock),
+            intents_from_bytes: leaders.intents_from_bytes,
+            repeats: 0,
+            random: SeededRandom::drawn(&mut leaders.random),
+        }
+    }
 }

@@ -99,7 +99,7 @@ impl Doors {
             Verb::Commit(number, commands) => drop(core.command_commit(number, &commands)),
             Verb::LockWaits(token) => core.lock_waits(token),
             Verb::BreakDeadlock(token, group, txn, request) => {
-                core.break_deadlock(token, group, txn, request)
+                core.break_deadlock(token, group, txn, request);
             }
             Verb::TemporarySchemas(token) => {
                 let schemas = control::encode_bytes(&core.temporary_schemas());

@@ -171,7 +171,6 @@ impl Fragment {
         }
         // The constants of its programs live as long as it does.
         memory.resize(&mut Reservation::new("Constants"), eval.meter.held())?;
-        let (pending, returned, has_ended) = (None, 0, false);
         let (sending, locking) = (Reservation::new("The result"), Reservation::new("LockRows"));
         Ok(Self {
             root,
@@ -179,13 +178,13 @@ impl Fragment {
             system,
             memory,
             visible,
-            pending,
+            pending: None,
             sending,
             locked,
             locking,
-            returned,
+            returned: 0,
             analyzed,
-            has_ended,
+            has_ended: false,
         })
     }
 

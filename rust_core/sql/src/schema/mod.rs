@@ -627,9 +627,9 @@ impl SchemaChange {
         };
         let mut found = Vec::new();
         for table in catalog.tables() {
-            let named = table.columns.iter().flat_map(Column::default_relations);
+            let oids = table.columns.iter().flat_map(Column::default_relations);
             for relation in
-                named.filter_map(|oid| catalog.table_by_oid(oid)).map(|it| &**it).filter(may_go)
+                oids.filter_map(|oid| catalog.table_by_oid(oid)).map(|it| &**it).filter(may_go)
             {
                 found.extend([&**table, relation]);
             }

@@ -176,8 +176,8 @@ proptest! {
     #[test]
     fn a_key_splits_into_its_columns_which_hash_as_their_values((types, values) in row()) {
         let mut bytes = Vec::new();
-        values.iter().for_each(|value| key::encode_column(value, &mut bytes));
-        let mut rest = bytes.as_slice();
+        for value in &values { key::encode_column(value, &mut bytes); }
+let mut rest = bytes.as_slice();
         for (ty, value) in types.iter().zip(&values) {
             let column;
             (column, rest) = rest.split_at(key::column_len(*ty, rest).unwrap());

@@ -118,7 +118,7 @@ impl PgSession {
         Ok(())
     }
 
-    /// DataRows of texts; text looks the same in both formats.
+    /// Writes `DataRow` messages of texts; text looks the same in both formats.
     ///
     /// # Errors
     /// As `data_rows`.

@@ -65,7 +65,7 @@ impl PreparedParts {
     /// Whether a serializable one has read one of these keys. A write with intents may have any key.
     pub fn has_reader_of<'a>(
         &self,
-        keys: impl Iterator<Item = &'a Vec<u8>> + Clone,
+        keys: &(impl Iterator<Item = &'a Vec<u8>> + Clone),
         has_intents: bool,
     ) -> bool {
         let mut serializable = self.0.values().filter(|it| it.part().is_serializable);

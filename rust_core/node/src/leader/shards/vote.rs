@@ -46,7 +46,7 @@ impl GroupLeader {
         let is_serializable = active.scope.level == Level::Serializable;
         let keys = active.overlay.iter().map(|(key, _)| key).collect::<Vec<_>>();
         let has_intents = !active.intents.is_empty();
-        if is_serializable && self.shards.prepared.has_reader_of(keys.into_iter(), has_intents) {
+        if is_serializable && self.shards.prepared.has_reader_of(&keys.into_iter(), has_intents) {
             return self.fail(context, request, changed_reads());
         }
         // Odd, while the intents that are written beside a prepared part get even timestamps: a

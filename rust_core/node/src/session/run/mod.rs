@@ -136,14 +136,13 @@ impl Sessions {
         planned: &Arc<Planned>,
         parameters: &[Datum],
     ) {
+        let is_analysis = matches!(planned.query.command, Command::Analyze(_));
+        let reads_nothing = planned.tables.is_empty() && planned.sequences.is_empty();
         match &planned.point {
-            _ if planned.asks.catalog
-                && planned.tables.is_empty()
-                && planned.sequences.is_empty() =>
-            {
+            _ if planned.asks.catalog && reads_nothing => {
                 self.follow(below, id, Route { catalog_version: 0, group: None });
             }
-            Some(point) if planned.tables.is_empty() && planned.sequences.is_empty() => {
+            Some(point) if reads_nothing => {
                 // The query reads no table, so evaluate it inline unless that takes long.
                 let eval = match self.eval_here(id, planned) {
                     Ok(eval) => EvalContext { meter: Meter::brief(), ..eval },
@@ -179,14 +178,9 @@ impl Sessions {
                 self.hand_over(below, id);
             }
             Some(_) => self.start_at_table(below, id, planned, true),
-            None if placing::is_distributed(planned)
-                && !matches!(planned.query.command, Command::Analyze(_)) =>
-            {
-                self.follow(
-                    below,
-                    id,
-                    Route { catalog_version: 0, group: Some(self.catalog.group()) },
-                );
+            None if placing::is_distributed(planned) && !is_analysis => {
+                let group = Some(self.catalog.group());
+                self.follow(below, id, Route { catalog_version: 0, group });
             }
             // An INSERT that touches one table needs no routing, however many rows it has.
             None if matches!(planned.query.command, Command::Insert(_))
@@ -194,12 +188,10 @@ impl Sessions {
             {
                 self.start_at_table(below, id, planned, false);
             }
-            None if matches!(planned.query.command, Command::Analyze(_)) => {
-                match refuse_unnamed(ANALYSES, below.leaders.named_by_all()) {
-                    Ok(()) => self.start_at_table(below, id, planned, false),
-                    Err(refused) => self.fail_running(below, id, refused.told()),
-                }
-            }
+            None if is_analysis => match refuse_unnamed(ANALYSES, below.leaders.named_by_all()) {
+                Ok(()) => self.start_at_table(below, id, planned, false),
+                Err(refused) => self.fail_running(below, id, refused.told()),
+            },
             // Sequence values are handed out by the leader of the catalog's group.
             None if planned.tables.is_empty() && !planned.sequences.is_empty() => {
                 self.start_at_table(below, id, planned, false);

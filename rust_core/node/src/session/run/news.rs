@@ -7,6 +7,7 @@ use crate::gateway::{Delivery, Input, News, Owner};
 use crate::session::state::Running;
 use crate::session::transaction::Snapshot;
 use crate::session::{Below, SessionId, Sessions};
+use phantom_mvcc::Reading;
 
 impl Sessions {
     /// Handles a result that the gateway has received for a session's statement.
@@ -57,14 +58,7 @@ impl Sessions {
                 let end = self.keep_spanned(id, *spanned);
                 return self.part_ended(below, id, end);
             }
-            News::Snapshot(reading) => {
-                running.is_given = false;
-                let (work, catalog) =
-                    *running.behind_snapshot.take().expect("it has asked for one");
-                let group = running.group;
-                self.transaction(below, id).set_snapshot(Snapshot { reading, catalog });
-                return self.give(below, id, group, work);
-            }
+            News::Snapshot(reading) => return self.on_snapshot(below, id, reading),
             News::Failed(error) => {
                 if self.bind_again_for(below, id, &error) {
                     return;
@@ -87,6 +81,17 @@ impl Sessions {
             }
         }
         self.hand_over(below, id);
+    }
+
+    /// Gives a transaction its snapshot of all groups, and sends the work that has waited for it.
+    fn on_snapshot(&mut self, below: &mut Below<'_>, id: SessionId, reading: Reading) {
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        let running = running.expect("the caller looked it up");
+        running.is_given = false;
+        let (work, catalog) = *running.behind_snapshot.take().expect("it has asked for one");
+        let group = running.group;
+        self.transaction(below, id).set_snapshot(Snapshot { reading, catalog });
+        self.give(below, id, group, work);
     }
 
     /// Ends a statement after one of its requests, unless it is a schema change with further

@@ -287,6 +287,7 @@ fn is_of_calendar(field: Field) -> bool {
 
 /// What `to_timestamp` has read so far.
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent fields of a template")]
 struct Read {
     year: Option<i64>,
     month: Option<i32>,
