@@ -1,8 +1,9 @@
-//! HTTP/1.1 on the server's side (RFC 9112): bytes in, whole requests out, one at a time.
+//! A sans-IO HTTP/1.1 server (RFC 9112): bytes in, complete requests out, one at a time.
 //!
-//! - A body says its length. One in chunks is refused (411), so that nobody before us can read its end elsewhere.
-//! - After bytes that are no request nothing more is read.
-//! - What a path means is not known here.
+//! - A body needs a `Content-Length`. Chunked bodies are refused (411), so that a proxy cannot
+//!   disagree about where a request ends.
+//! - Nothing is read after a malformed request.
+//! - Routing is the caller's job.
 
 use std::fmt::{self, Write};
 
@@ -12,28 +13,28 @@ const HEAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 100;
 /// A body, in bytes: it is held before anybody has logged in, and the largest is a cluster's settings.
 const BODY_BYTES_MAX: usize = 64 << 10;
-/// What is said to a client that waits for leave to send its body.
+/// The interim response for a client that sent `Expect: 100-continue`.
 pub const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 /// The media type of most answers.
 pub const JSON: &str = "application/json";
 
-/// What a client asks for.
+/// An HTTP request.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Request {
-    /// As it was sent.
+    /// The method, as sent.
     pub method: String,
-    /// Without its query.
+    /// The path, without the query string.
     pub path: String,
-    /// What stands behind `?`.
+    /// The query string, after `?`.
     pub query: String,
-    /// Names are in lower case.
+    /// The headers, with lower-case names.
     pub headers: Vec<(String, String)>,
-    /// All of it.
+    /// The complete body.
     pub body: Vec<u8>,
 }
 
 impl fmt::Debug for Request {
-    /// Headers have secrets.
+    /// Omits the headers, which contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.method, self.path)
     }
@@ -72,40 +73,40 @@ impl Request {
     }
 }
 
-/// What it is told.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// Three digits.
+    /// The status code.
     pub status: u16,
-    /// Beside those of length and connection.
+    /// The headers, apart from `Content-Length` and `Connection`.
     pub headers: Vec<(String, String)>,
-    /// Left out for HEAD and OPTIONS.
+    /// The body, which is omitted for HEAD and OPTIONS.
     pub body: Vec<u8>,
 }
 
 impl Response {
-    /// One with a text of JSON.
+    /// A response with a JSON body.
     pub fn json(status: u16, text: String) -> Self {
         let headers = vec![("content-type".to_owned(), JSON.to_owned())];
         Self { status, headers, body: (text + "\n").into_bytes() }
     }
 
-    /// One that says what is wrong, in words that JSON takes as they are.
+    /// An error response. `why` must not need JSON escaping.
     pub fn refusal(status: u16, why: &'static str) -> Self {
         Self::json(status, format!(r#"{{"error": "{why}"}}"#))
     }
 }
 
-/// What the bytes so far come to.
+/// The result of parsing the buffered input.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// Too little.
+    /// More bytes are needed.
     Nothing,
-    /// A head whose body waits for `CONTINUE`.
+    /// The client waits for `CONTINUE` before sending the body.
     Expectation,
-    /// A request, which is to be answered before another is asked for.
+    /// A complete request, which must be answered before the next is parsed.
     Request(Request),
-    /// No request: this is the last answer.
+    /// Invalid input. Send this response and close.
     Wrong(Response),
 }
 
@@ -115,18 +116,18 @@ pub struct HttpSession {
     input: Vec<u8>,
     /// A request whose body has not come, and its length.
     begun: Option<(Request, usize)>,
-    /// That of the request which is answered next.
+    /// The method of the request to be answered next.
     method: String,
     is_last: bool,
 }
 
 impl HttpSession {
-    /// Takes bytes. Whoever feeds only after `Heard::Nothing` has it hold a bounded number.
+    /// Buffers input. The buffer stays bounded if the caller feeds only after `Heard::Nothing`.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
     }
 
-    /// Takes the next request out of what has come; `has_ended` if no bytes follow.
+    /// Parses the next request. `has_ended` means that the input has reached EOF.
     pub fn hear(&mut self, has_ended: bool) -> Heard {
         let heard = match self.read() {
             Ok(Heard::Nothing) if has_ended && (self.begun.is_some() || !self.input.is_empty()) => {
@@ -189,7 +190,8 @@ impl HttpSession {
         Ok(Some(request))
     }
 
-    /// The bytes of the answer to what was heard last, and whether the connection ends with them.
+    /// Encodes the response to the last request; also returns whether to close the connection after
+    /// it.
     pub fn respond(&self, response: &Response) -> (Vec<u8>, bool) {
         let Response { status, headers, body } = response;
         let body = if self.method == "OPTIONS" { &[] } else { body.as_slice() };
@@ -204,7 +206,7 @@ impl HttpSession {
     }
 }
 
-/// Nobody has to read it, and scripts do for these two.
+/// The reason phrase. It is optional, but scripts read it for these two codes.
 fn reason(status: u16) -> &'static str {
     match status {
         200 => "OK",

@@ -1,8 +1,8 @@
 //! Client protocols as sans-IO sessions: bytes in, bytes and requests out.
 //!
-//! A session performs no I/O, reads no clock and knows no node. What it needs done it asks for with
-//! a `Request` and goes on when it is told the `Outcome`; so the same session runs under a trio
-//! loop, under a simulator and in a test that feeds it one byte at a time.
+//! A session performs no I/O, reads no clock and knows no node. It issues a `Request` to its
+//! driver, the code that embeds it, and resumes when given the `Outcome`. The same session
+//! therefore runs in a node, in a simulator and in a test that feeds it one byte at a time.
 
 pub mod http;
 pub mod pg;

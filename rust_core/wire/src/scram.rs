@@ -1,13 +1,14 @@
-//! The node's side of SCRAM-SHA-256 and SCRAM-SHA-256-PLUS (RFC 5802, RFC 7677): a client proves that it
-//! knows a password, which is neither sent nor kept.
+//! The server side of SCRAM-SHA-256 and SCRAM-SHA-256-PLUS (RFC 5802, RFC 7677).
 //!
-//! - What is kept of a password is a *verifier*, in PostgreSQL's form: whoever reads it cannot log in with
-//!   it, and can only guess.
-//! - Who has no password is asked as if there were one, with a salt that stays the same. Only at the end
-//!   is it said that something was wrong, and never what.
-//! - With `-PLUS` the proof is bound to the certificate that the client has seen: whoever stands between
-//!   the two has another one.
-//! - Nothing here knows roles, messages or sockets. Randomness is given.
+//! A client proves that it knows a password, which is neither sent nor stored.
+//!
+//! - The server stores a *verifier* in PostgreSQL's format. A stolen verifier allows guessing, but
+//!   not logging in.
+//! - A role without a password gets a mock exchange with a stable salt. Failure is reported only at
+//!   the end, and without a cause.
+//! - `-PLUS` binds the proof to the certificate that the client saw, which defeats a man in the
+//!   middle.
+//! - This module knows no roles, messages or sockets. The caller supplies randomness.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -19,9 +20,9 @@ use phantom_base::{Error, Result, sqlstate};
 /// How often a password is hashed: the least that RFC 7677 allows, and PostgreSQL's number.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("it is not 0");
 const KEY_BYTES: usize = digest::SHA256_OUTPUT_LEN;
-/// Random bytes of a salt.
+/// The length of a salt, in bytes.
 pub const SALT_BYTES: usize = 16;
-/// Random bytes of a nonce.
+/// The length of the server's random nonce, in bytes.
 pub const NONCE_BYTES: usize = 18;
 /// How a proof is bound to a connection (RFC 5929).
 const END_POINT: &str = "tls-server-end-point";
@@ -31,10 +32,11 @@ const MECHANISM_PLUS: &str = "SCRAM-SHA-256-PLUS";
 
 type Key = [u8; KEY_BYTES];
 
-/// What a certificate is hashed with for `tls-server-end-point`: as its signature was (RFC 5929, section 4.1).
+/// The hash for `tls-server-end-point`, which follows the certificate's signature (RFC 5929,
+/// section 4.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EndPointHash {
-    /// Also for those that were signed with something older.
+    /// SHA-256, also used for MD5 and SHA-1 signatures.
     Sha256,
     /// SHA-384.
     Sha384,
@@ -54,8 +56,7 @@ impl EndPointHash {
     }
 }
 
-/// Where random bytes come from: numbers, signed with a secret that was drawn once. Who has seen some
-/// foresees no others.
+/// An unpredictable generator of random bytes: the HMAC of a counter under a secret key.
 #[derive(Clone)]
 pub struct Source {
     secret: Key,
@@ -63,7 +64,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// One with a secret of its own.
+    /// Creates a generator from a secret.
     pub fn new(secret: [u8; 32]) -> Self {
         Self { secret, next: 0 }
     }
@@ -75,7 +76,7 @@ impl Source {
         *drawn.first_chunk().expect("no more than a signature has")
     }
 
-    /// Another one, for somebody else.
+    /// Derives an independent generator.
     #[must_use]
     pub fn fork(&mut self) -> Self {
         Self::new(self.draw())
@@ -97,7 +98,7 @@ fn hash(bytes: &[u8]) -> Key {
     digest::digest(&digest::SHA256, bytes).as_ref().try_into().expect("SHA-256 has so many bytes")
 }
 
-/// What is kept of a password.
+/// The stored form of a password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Verifier {
     iterations: NonZeroU32,
@@ -109,13 +110,15 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// That of a password, with random bytes.
+    /// Derives the verifier of a password with a random salt.
     pub fn of(password: &str, salt: [u8; SALT_BYTES]) -> Self {
         Self::derived(password, &salt, ITERATIONS)
     }
 
-    /// Whether it is that of a password which somebody has sent as it is. A role may give itself any number of
-    /// iterations, and here it is the node that would pay: beyond some there is no such password.
+    /// Checks a plaintext password against the verifier.
+    ///
+    /// A role can choose any iteration count, and here the server does the hashing, so verifiers
+    /// with too many iterations never match.
     pub fn is_of(&self, password: &str) -> bool {
         const ITERATIONS_MAX: u32 = 100_000;
         self.iterations.get() <= ITERATIONS_MAX && {
@@ -136,8 +139,8 @@ impl Verifier {
         Self { iterations, salt: salt.to_vec(), stored_key, server_key }
     }
 
-    /// That of no password: it looks like another one, stays the same as long as `secret` does, and
-    /// nobody can prove it.
+    /// A mock verifier that no password matches. It looks real, and is stable for a given `secret`
+    /// and role.
     pub fn of_nobody(secret: &[u8], role: &str) -> Self {
         let drawn = |what: &str| sign(secret, format!("{what}\0{role}").as_bytes());
         let salt = drawn("salt").iter().copied().take(SALT_BYTES).collect();
@@ -170,13 +173,13 @@ impl fmt::Display for Verifier {
 }
 
 impl fmt::Debug for Verifier {
-    /// It is as good as a password for whoever can guess.
+    /// Hides the content, which would allow offline guessing.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Verifier")
     }
 }
 
-/// A proof that is asked for.
+/// A SCRAM exchange that awaits the client's first message.
 #[derive(Debug)]
 pub struct Exchange {
     verifier: Verifier,
@@ -187,20 +190,21 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// Asks for the password of a verifier, with random bytes.
+    /// Starts an exchange for a verifier, with a random nonce.
     pub fn new(verifier: Verifier, nonce: [u8; NONCE_BYTES], end_point: Option<Vec<u8>>) -> Self {
         Self { verifier, nonce: Base64::encode_string(&nonce), end_point }
     }
 
-    /// How a client may prove itself, the best first.
+    /// The offered SASL mechanisms, in order of preference.
     pub fn mechanisms(&self) -> &'static [&'static str] {
         if self.end_point.is_some() { &[MECHANISM_PLUS, MECHANISM] } else { &[MECHANISM] }
     }
 
-    /// Takes the client's first message.
+    /// Handles the client's first message.
     ///
     /// # Errors
-    /// `08P01` for bytes that are none, `28000` for a binding that does not fit, `0A000`.
+    /// `08P01` if it is malformed, `28000` for a channel binding mismatch, `0A000` for an
+    /// unsupported feature.
     pub fn challenge(self, mechanism: &str, message: &[u8]) -> Result<Challenge> {
         let is_bound = match mechanism {
             MECHANISM => false,
@@ -252,7 +256,7 @@ impl Exchange {
             )),
             "n" => Ok(()),
             "y" if self.end_point.is_none() => Ok(()),
-            // Somebody between the two has taken the offer away.
+            // A man in the middle has removed the offer of channel binding.
             "y" => {
                 let message = "SCRAM channel binding negotiation error";
                 let code = sqlstate::INVALID_AUTHORIZATION_SPECIFICATION;
@@ -277,7 +281,7 @@ impl Exchange {
     }
 }
 
-/// A proof that was asked for with a salt and a nonce.
+/// A SCRAM exchange that awaits the client's proof.
 #[derive(Debug)]
 pub struct Challenge {
     verifier: Verifier,
@@ -290,16 +294,16 @@ pub struct Challenge {
 }
 
 impl Challenge {
-    /// What the client is told.
+    /// The server's first message, with nonce, salt and iteration count.
     pub fn message(&self) -> &str {
         &self.said
     }
 
-    /// Takes the client's last message. Returns what proves to the client that the node has the verifier;
-    /// `None` if its own proof is wrong.
+    /// Verifies the client's final message. Returns the server's signature, or `None` if the proof
+    /// is wrong.
     ///
     /// # Errors
-    /// `08P01` for bytes that are none, `28000` for another certificate.
+    /// `08P01` if the message is malformed, `28000` if it is bound to another certificate.
     pub fn finish(&self, message: &[u8]) -> Result<Option<String>> {
         let text = text_of(message)?;
         let (covered, proof) = text.rsplit_once(",p=").ok_or_else(|| malformed(ENDS))?;

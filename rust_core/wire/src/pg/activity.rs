@@ -1,4 +1,5 @@
-//! What a session is at, and what comes after that.
+//! The states of a session: its phase, its pending work, and how it continues
+//! afterwards.
 
 use std::collections::VecDeque;
 
@@ -10,20 +11,20 @@ use super::copy::Outgoing;
 use super::message::Piece;
 use super::portals::{Fetch, Waiting};
 
-/// Where a session is in its life.
+/// The phase of a session's life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// Waits for the startup packet.
     Startup,
-    /// Finds out whether the client is whom it wants to be.
+    /// Authenticates the client.
     Entering,
-    /// Serves messages.
+    /// Processes messages.
     Ready,
-    /// Sends what is left, then ends.
+    /// Sends the remaining output, then ends.
     Closing,
 }
 
-/// What waits for an outcome.
+/// The work that waits for the outcome of a request.
 #[derive(Debug)]
 pub enum Activity {
     /// Nothing.
@@ -51,7 +52,7 @@ pub enum Activity {
         /// The name that the statement will have.
         name: String,
     },
-    /// A statement that is looked at again before the message that names it.
+    /// A statement that is revalidated before a message that uses it.
     Renewing {
         /// Its name.
         name: String,
@@ -62,36 +63,36 @@ pub enum Activity {
     Naming {
         /// The name that the statement will have.
         name: String,
-        /// How the session goes on.
+        /// How the session continues.
         after: After,
     },
-    /// A statement that belongs to a schema change.
+    /// A follow-up statement of a schema change.
     Stepping,
-    /// A portal whose rows are wanted.
+    /// A portal whose rows are being fetched.
     Executing(Fetch),
-    /// A portal whose rows are kept for later.
+    /// A portal whose rows are being buffered.
     Keeping {
         /// Its name.
         portal: String,
-        /// What waits for that.
+        /// The work to resume afterwards.
         then: Waiting,
     },
     /// Rows that a COPY has read are inserted.
     CopyingIn,
     /// The query of a COPY runs.
     CopyingOut(Outgoing),
-    /// A transaction that is about to commit, and has something to do first.
+    /// The steps before a commit: deferred foreign keys and ON COMMIT actions.
     Clearing {
-        /// What is told of the command that asked for it; may be empty.
+        /// The command tag to send afterwards; may be empty.
         tag: String,
-        /// How the session goes on.
+        /// How the session continues.
         after: After,
     },
     /// A transaction that commits.
     Committing {
-        /// What is told of the command that asked for it; may be empty.
+        /// The command tag to send afterwards; may be empty.
         tag: String,
-        /// How the session goes on.
+        /// How the session continues.
         after: After,
     },
 }

@@ -1,8 +1,8 @@
-//! Messages of PostgreSQL's protocol 3.0: the frontend's are read, the backend's are written.
+//! Decodes frontend messages and encodes backend messages of PostgreSQL's protocol 3.0.
 //!
-//! Lengths are checked before memory is taken. Nothing here panics on input. A length or a type that
-//! cannot be is `Malformed` and ends the connection, for nobody knows where the next message begins;
-//! a whole message with something wrong inside is `Frontend::Wrong`, an error like another.
+//! Lengths are checked before allocating, and no input causes a panic. An invalid length or type is
+//! `Malformed` and closes the connection, because framing is lost. A well-framed message with
+//! invalid content is `Frontend::Wrong`, an ordinary error.
 
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Severity, sqlstate};
@@ -13,12 +13,12 @@ use super::encoding::{decode, encode_lossy};
 
 /// The longest message of a client that has logged in, in bytes, its length field included.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// The longest first message of a client, before it is known: memory before trust.
+/// The longest startup message, in bytes. It is small because the client is not authenticated yet.
 pub const STARTUP_BYTES_MAX: usize = 10 << 10;
-/// The longest answer to a question for a password, in bytes: as PostgreSQL has it.
+/// The longest SASL response, in bytes, as in PostgreSQL.
 const RESPONSE_BYTES_MAX: usize = 1 << 10;
 
-/// Bytes that are no message: `08P01`.
+/// A protocol violation: `08P01`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Malformed(pub String);
@@ -38,7 +38,7 @@ impl From<Malformed> for Error {
 /// The first message of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Startup {
-    /// SSLRequest or GSSENCRequest: may we encrypt?
+    /// SSLRequest or GSSENCRequest.
     Encrypt,
     /// A new session with its parameters, in the order they came.
     Begin {
@@ -83,7 +83,7 @@ pub enum Frontend {
     },
     /// Forgets a statement or portal.
     Close(Target, String),
-    /// Asks for everything that is ready to be sent.
+    /// Requests all buffered output.
     Flush,
     /// Ends the implicit transaction and the skipping after an error.
     Sync,
@@ -91,17 +91,17 @@ pub enum Frontend {
     Terminate,
     /// Data of a COPY.
     CopyData(Vec<u8>),
-    /// Their end.
+    /// The end of the COPY data.
     CopyDone,
-    /// The client gives them up, and says why.
+    /// The client aborts the COPY, with a reason.
     CopyFail(String),
-    /// A whole message with something wrong inside.
+    /// A well-framed message with invalid content.
     Wrong {
-        /// What.
+        /// The error to report.
         error: Error,
-        /// Whether it is of the extended protocol, where what follows is skipped to a Sync.
+        /// Whether it belongs to the extended protocol, where an error skips messages until Sync.
         is_extended: bool,
-        /// Whether it is a Sync, which ends that skipping however wrong it is.
+        /// Whether it is a Sync, which ends the skipping even if it is invalid.
         is_sync: bool,
     },
 }
@@ -121,7 +121,7 @@ pub struct Bind {
     pub result_formats: Vec<i16>,
 }
 
-/// What Describe and Close are about.
+/// The kind of object that Describe or Close refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// A prepared statement.
@@ -181,7 +181,7 @@ fn read_parameters(reader: &mut Reader<'_>) -> Result<Vec<(String, String)>, Err
     Err(Malformed("invalid startup packet layout: expected terminator as last byte".into()).into())
 }
 
-/// Takes a client's answer to a question for its password off the front of `input`, as `read_message` does.
+/// Takes a SASL response off the front of `input`, as `read_message` does.
 ///
 /// # Errors
 /// `08P01` for anything else.
@@ -202,7 +202,7 @@ pub fn read_response(input: &[u8]) -> Result<Option<(Vec<u8>, usize)>, Error> {
     Ok(input.get(5..=length).map(|body| (body.to_vec(), length + 1)))
 }
 
-/// Reads the first such answer: how the client proves itself, and its first message if it has one.
+/// Parses `SASLInitialResponse`: the chosen mechanism, and the client's first message if present.
 ///
 /// # Errors
 /// `08P01` for anything else.
@@ -221,7 +221,7 @@ pub fn read_first_response(body: &[u8]) -> Result<(String, Option<&[u8]>), Error
 /// more bytes are needed.
 ///
 /// # Errors
-/// `08P01` for what is no message; `54000` for one over `MESSAGE_BYTES_MAX`. Both are FATAL.
+/// `08P01` for an invalid type or length; `54000` for one over `MESSAGE_BYTES_MAX`. Both are FATAL.
 pub fn read_message(input: &[u8], encoding: Encoding) -> Result<Option<(Frontend, usize)>, Error> {
     let Some([kind, length @ ..]) = input.first_chunk::<5>() else { return Ok(None) };
     let length = u32::from_be_bytes(*length) as usize;

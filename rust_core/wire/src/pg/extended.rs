@@ -1,4 +1,4 @@
-//! The extended protocol: Parse, Bind, Describe, Execute, Close, and the write that waits for Sync.
+//! The extended protocol: Parse, Bind, Describe, Execute, Close, and writes deferred until Sync.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ use super::message::{Outcome, Request};
 use super::portals::{Fetch, For, Portal, Rest, Statement, Waiting};
 use super::session::PgSession;
 
-/// Named statements that one session keeps: leaks of pools end here (53400).
+/// The most named statements per session, which stops leaks in connection pools (53400).
 const STATEMENTS_MAX: usize = 4_096;
 /// Messages that may wait behind a deferred write.
 const HELD_MAX: usize = 64;
@@ -66,14 +66,14 @@ impl PgSession {
         }
     }
 
-    /// Whether the catalog has changed since a statement was last looked at. As in PostgreSQL what
-    /// has become of its tables is told at Bind and at Describe, before anything is promised.
+    /// Whether the catalog has changed since a statement was validated. As in PostgreSQL, changes
+    /// to its tables are reported at Bind and Describe.
     fn is_old(&self, statement: &str) -> bool {
         let statement = self.statements.get(statement);
         statement.is_some_and(|statement| statement.catalog_version != self.catalog_version)
     }
 
-    /// Has a statement looked at before a message that names it is worked on.
+    /// Revalidates a statement before handling a message that uses it.
     fn renew(&mut self, name: String, message: Frontend) {
         let statement = self.statements.get(&name).expect("the caller looked it up");
         let request = Request::Renew(statement.prepared.clone());
@@ -212,7 +212,7 @@ impl PgSession {
         codec::write_message(&mut self.out, b'3', |_| {});
     }
 
-    /// Whether a block that has failed keeps what a statement returns from being described.
+    /// Whether a failed transaction block forbids describing the statement's rows.
     fn hides(&self, statement: &Prepared) -> bool {
         statement.returns_rows() && self.refusal_of_failed(Some(statement)).is_some()
     }
@@ -278,7 +278,7 @@ impl PgSession {
         }
     }
 
-    /// A message is not what it should be; where it begins and ends is not in doubt.
+    /// Reports a well-framed message with invalid content.
     pub(super) fn wrong(&mut self, error: &Error, is_extended: bool) {
         // A write that waits for its Sync is not run: its transaction has failed.
         self.deferred = None;
@@ -288,8 +288,8 @@ impl PgSession {
         }
     }
 
-    /// Holds what follows a write until its Sync, or finds out that it is not the last: something else
-    /// is to be run, or Flush asks for its answer now.
+    /// Holds a message that follows a deferred write. Runs the write instead if the message shows
+    /// that more work follows, or is a Flush.
     pub(super) fn hold(&mut self, message: Frontend) {
         let deferred = self.deferred.as_mut().expect("the caller looked");
         let is_harmless = matches!(
@@ -306,7 +306,7 @@ impl PgSession {
         self.run_deferred(message);
     }
 
-    /// Runs what has waited, then what was held, then the message that it has waited for.
+    /// Runs the deferred write, then replays the held messages and `message`.
     pub(super) fn run_deferred(&mut self, message: Frontend) {
         let mut deferred = self.deferred.take().expect("the caller looked");
         let is_last = matches!(message, Frontend::Sync);

@@ -1,4 +1,4 @@
-//! What a session asks its driver for, and what it is told.
+//! The requests that a session sends to its driver, and their outcomes.
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
@@ -7,8 +7,8 @@ use phantom_types::{Batch, Datum};
 
 use crate::scram::{NONCE_BYTES, Verifier};
 
-/// Something that a session cannot do by itself. At most one is unanswered, but for those from `Stop`
-/// on, which have no answer.
+/// Work that a session delegates to its driver. At most one request awaits an outcome; the variants
+/// from `Stop` on have none.
 #[derive(Clone, Debug)]
 pub enum Request {
     /// Split a text into statements; answered with `Outcome::Text`.
@@ -20,8 +20,8 @@ pub enum Request {
         /// Type OIDs that the client declared; 0 is "infer".
         parameter_types: Vec<u32>,
     },
-    /// Bind a statement anew if its tables are no longer those that it was bound to; answered with
-    /// `Outcome::Prepared`, or with an error if its result would look otherwise.
+    /// Rebind a statement if its tables have changed; answered with `Outcome::Prepared`, or with an
+    /// error if its result columns would change.
     Renew(Arc<Prepared>),
     /// Run a statement; answered with `Outcome::Rows` or `Outcome::Done`.
     Run {
@@ -29,38 +29,38 @@ pub enum Request {
         statement: Arc<Prepared>,
         /// A value for each of its parameters.
         parameters: Vec<Datum>,
-        /// Whether it is a part of the session's transaction, which begins with the first such; else it
-        /// is one by itself.
+        /// Whether it joins the session's transaction, starting one if necessary. Otherwise it
+        /// autocommits.
         is_part: bool,
     },
-    /// More rows of the statement that runs; answered as `Run` is.
+    /// Fetch more rows of the running statement; answered like `Run`.
     More,
-    /// Commit the session's transaction; answered with `Outcome::Done`. It is over in any case.
+    /// Commit the session's transaction; answered with `Outcome::Done`. It ends even on failure.
     Commit,
-    /// What is known of the role that a client wants to be; answered with `Outcome::Login`.
+    /// Look up the role that a client logs in as; answered with `Outcome::Login`.
     Login {
-        /// Its name.
+        /// The role's name.
         role: String,
-        /// The database that it wants to be in.
+        /// The database to connect to.
         database: String,
-        /// Whether its password is asked for.
+        /// Whether password authentication is required.
         by_password: bool,
     },
-    /// Give up the statement that runs.
+    /// Abort the running statement.
     Stop,
-    /// Nothing of the session's transaction has happened; it is over.
+    /// Roll back the session's transaction.
     Rollback,
-    /// A savepoint within those that there are; the transaction begins with it if need be.
+    /// Create a savepoint, starting the transaction if necessary.
     Savepoint,
-    /// Nothing since that savepoint has happened, counted from the outermost, which is 0. It stays.
+    /// Roll back to a savepoint and keep it. The outermost savepoint is 0.
     RollbackTo(usize),
-    /// That savepoint is forgotten, and those within it.
+    /// Release a savepoint and those nested in it.
     Release(usize),
-    /// Let all advisory locks go that outlast transactions.
+    /// Release all session-level advisory locks.
     Unlock,
-    /// The client did not know the password of the role that it wants to be.
+    /// Report a failed password authentication for this role.
     WrongPassword(String),
-    /// End the running statement of another session; this one closes.
+    /// Cancel the running statement of another session. This session closes.
     Cancel {
         /// The session that BackendKeyData named.
         pid: u32,
@@ -74,35 +74,35 @@ pub enum Request {
 pub enum Outcome {
     /// To `Split`.
     Text(Vec<Piece>),
-    /// To `Prepare` and `Renew`: the statement, and the version of the catalog that it is good for.
+    /// To `Prepare` and `Renew`: the statement, and the catalog version that it is valid for.
     Prepared(Arc<Prepared>, u64),
     /// To `Login`.
     Login(Box<Login>),
     /// Rows of the statement that runs; there may be more.
     Rows(Batch),
-    /// The statement ended well.
+    /// The statement succeeded.
     Done {
         /// Rows returned by a SELECT, else rows written.
         rows: u64,
-        /// Remarks, to be sent before the end.
+        /// Notices to send before the command tag.
         notices: Vec<Error>,
     },
-    /// It failed.
+    /// The request failed.
     Failed(Error),
 }
 
-/// What is known of a role that a client wants to be.
+/// The login information for a role.
 #[derive(Clone, Debug)]
 pub struct Login {
-    /// That of its password, or of nobody's.
+    /// The role's password verifier, or a mock one if it has none.
     pub verifier: Verifier,
-    /// Random bytes.
+    /// Random bytes for the server's SCRAM nonce.
     pub nonce: [u8; NONCE_BYTES],
-    /// Why it may begin no session: told to whom may be it, and to nobody else.
+    /// Why the role may not log in. This is revealed only after authentication.
     pub refusal: Option<Error>,
-    /// What it wants settings to be, unless the client says otherwise.
+    /// The role's default settings, which the client's parameters override.
     pub settings: Vec<(String, String)>,
-    /// The OID of the database that it wants to be in; `None` if there is none.
+    /// The OID of the requested database; `None` if it does not exist.
     pub database: Option<u32>,
 }
 
@@ -111,24 +111,26 @@ pub struct Login {
 pub struct Piece {
     /// Its text.
     pub text: Arc<str>,
-    /// How many characters of the whole text stand before it.
+    /// Its offset in the whole text, in characters.
     pub offset: u32,
     /// Whether it changes rows or the catalog.
     pub is_write: bool,
-    /// The statement, where the driver has it at hand.
+    /// The prepared statement, if the driver already has it.
     pub prepared: Option<Arc<Prepared>>,
-    /// Values of its parameters, where it stands for texts with other values too.
+    /// The literals extracted from the text, if `prepared` is shared with texts that differ in
+    /// them.
     pub values: Vec<Datum>,
 }
 
-/// How far a step came.
+/// The reason why `step` returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// Nothing to do until more input comes.
     Idle,
     /// The budget is used up; step again.
     More,
-    /// It has asked for something, and has work for while that runs: in its next turn.
+    /// A request is queued, and the session has more work to do while it runs; step again next
+    /// turn.
     Meanwhile,
     /// A request is out; resume when it is answered.
     Waiting,

@@ -1,18 +1,19 @@
 //! A PostgreSQL session, protocol 3.0, as a sans-IO state machine.
 //!
-//! Bytes of the client go in by `feed`; `step` works through them; what needs a parser, a plan or
-//! rows comes out as one `Request` at a time and goes on with `resume`; bytes for the client come
-//! out by `take_out`. Rules, each a test:
+//! `feed` takes the client's bytes and `step` processes them. Work that needs a parser, a plan or
+//! rows goes to the driver as one `Request` at a time, and `resume` delivers the outcome.
+//! `take_out` returns bytes for the client. Each of these rules has a test:
 //!
 //! - The same input gives the same output, however it is split and however often `step` is called.
-//! - One ReadyForQuery for each Query and each Sync; after an error everything up to Sync is
-//!   skipped.
-//! - What a Query or a Sync ends is one transaction, and so is a block from BEGIN to its end. A statement
-//!   that is alone in it commits by itself: an Execute of a write waits for its Sync to know that.
-//! - None of the output of a statement leaves before its end, unless 64 KiB wait or the client sent
-//!   Flush. An error ends it, and leaves without Sync.
-//! - Rows wait while more than 256 KiB of output do: a client that does not read costs no memory.
-//! - Bad input is FATAL `08P01` and the end of the session, never a panic.
+//! - Each Query and each Sync gets one ReadyForQuery. After an error, messages are skipped until
+//!   Sync.
+//! - A Query, the messages up to a Sync, or a BEGIN block form one transaction. A lone statement
+//!   autocommits, so the Execute of a write waits for Sync to learn whether it is alone.
+//! - A statement's output is held until it ends, 64 KiB are buffered, or the client sends Flush. An
+//!   error ends the statement, and is sent without waiting for Sync.
+//! - No rows are encoded while over 256 KiB of output is pending, which bounds a slow reader's
+//!   memory.
+//! - Malformed input ends the session with FATAL `08P01`, and never panics.
 
 mod activity;
 mod codec;

@@ -1,7 +1,7 @@
-//! What a client is told that gets no session: an ErrorResponse after its first message.
+//! Refuses a client that gets no session, with an ErrorResponse after its first message.
 //!
-//! Clients speak first, and some read nothing before they have; one that asks for encryption is told
-//! that there is none, and then speaks again.
+//! The client speaks first, and some clients read nothing until they have. Requests for encryption
+//! are declined, after which the client sends its startup packet.
 
 use phantom_base::Error;
 use phantom_sql::settings::Encoding;
@@ -11,7 +11,7 @@ use super::codec;
 /// How SSLRequest and GSSENCRequest begin: eight bytes long, code 1234.
 const ENCRYPT_HEAD: [u8; 6] = [0, 0, 0, 8, 4, 0xd2];
 
-/// One client's refusal.
+/// The state of refusing one client.
 #[derive(Debug)]
 pub struct Refusal {
     error: Error,
@@ -25,7 +25,7 @@ impl Refusal {
         Self { error, encryption_requests: 0 }
     }
 
-    /// Takes what the client says and appends the answer; whether that was the last word.
+    /// Appends the reply to the client's bytes; returns whether that was the final error.
     pub fn feed(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> bool {
         if self.encryption_requests < 2 && bytes.starts_with(&ENCRYPT_HEAD) {
             self.encryption_requests += 1;

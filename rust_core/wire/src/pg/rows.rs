@@ -1,4 +1,4 @@
-//! Rows and their descriptions, as the backend writes them.
+//! Encodes result rows and their descriptions.
 
 use std::ops::Range;
 
@@ -36,8 +36,11 @@ impl PgSession {
         });
     }
 
-    /// Tells of a running statement's rows once more, for its tables have other columns than those that it was
-    /// bound to; whether that can be. It cannot once a client has been told, or if it asked for each column's format.
+    /// Replaces the buffered RowDescription of a running statement whose columns changed on
+    /// rebinding.
+    ///
+    /// Returns false if the description may already have been sent, or if the client's per-column
+    /// formats no longer fit.
     pub fn describe_again(&mut self, old: &Arc<Prepared>, new: &Arc<Prepared>) -> bool {
         let formats = match &self.activity {
             Activity::Running { .. } => Vec::new(),
@@ -161,7 +164,7 @@ struct ValueWriter {
 }
 
 impl ValueWriter {
-    /// Appends a value behind its length. `text` is room for what is printed.
+    /// Appends a length-prefixed value. `text` is a scratch buffer for formatting.
     fn write(&self, value: ValueRef<'_>, is_binary: bool, text: &mut String, out: &mut Vec<u8>) {
         match value {
             ValueRef::Null => out.extend_from_slice(&(-1_i32).to_be_bytes()),

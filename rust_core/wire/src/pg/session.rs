@@ -24,15 +24,15 @@ const OUT_BYTES_MAX: usize = 256 << 10;
 const EARLY_BYTES: usize = 64 << 10;
 /// Input that is held before `feed` refuses more, beyond one whole message, in bytes.
 const INPUT_SLACK_BYTES: usize = 64 << 10;
-/// Messages that one step works through: others want their turn.
+/// The most messages per step, for fairness between sessions.
 const MESSAGES_A_STEP: u32 = 64;
 
-/// Who a session is to a client that wants to cancel it.
+/// The key with which a client can cancel a session's statement (BackendKeyData).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Names node and session.
+    /// Identifies the node and the session.
     pub pid: u32,
-    /// Proves that the client was told the pid by us.
+    /// Authenticates a cancel request.
     pub secret: u32,
 }
 
@@ -41,7 +41,7 @@ pub struct PgSession {
     pub(super) identity: Identity,
     pub(super) admission: Admission,
     pub(super) phase: Phase,
-    /// What the client has said that has not begun yet.
+    /// The startup parameters and SCRAM state, during authentication.
     pub(super) entering: Option<Box<Entering>>,
     pub(super) role: String,
     pub(super) settings: Settings,
@@ -50,14 +50,14 @@ pub struct PgSession {
     /// Whether the client has said that it sends no more.
     input_ended: bool,
     pub(super) out: Vec<u8>,
-    /// Up to where `out` may leave.
+    /// The length of the prefix of `out` that may be sent.
     pub(super) sendable: usize,
-    /// Up to where it has left; what has is dropped now and then.
+    /// The length of the prefix of `out` already taken, which is dropped periodically.
     taken: usize,
     pub(super) activity: Activity,
-    /// What belongs to the schema change that runs.
+    /// The remaining steps of the running schema change.
     pub(super) steps: Option<Box<Steps>>,
-    /// What its commits do with temporary tables.
+    /// The ON COMMIT actions of temporary tables.
     pub(super) clearing: Clearing,
     requests: VecDeque<Request>,
     awaiting: bool,
@@ -70,20 +70,20 @@ pub struct PgSession {
     /// The newest version of the catalog, as the driver has it.
     pub(super) catalog_version: u64,
     pub(super) portals: ByName<Box<Portal>>,
-    /// The last value that it has drawn of each sequence, and the one that it has drawn from last.
+    /// The last value of each sequence (`currval`), and the last sequence used (`lastval`).
     pub(super) drawn: (Map<u32, i64>, Option<u32>),
-    /// While the client sends data of a COPY.
+    /// The COPY FROM STDIN in progress.
     pub(super) incoming: Option<Box<Incoming>>,
     cancelled: Option<Error>,
     /// Microseconds since 2000-01-01 UTC, as of the last step.
     pub(super) now: i64,
-    /// When the message came that is worked on.
+    /// When the current message arrived.
     pub(super) statement_time: i64,
-    /// When the first message came since the client was last told that a transaction may begin.
+    /// When the current transaction's first message arrived.
     pub(super) transaction_time: Option<i64>,
     pub(super) transaction: Transaction,
     pub(super) standby: Standby,
-    /// Its transactions so far.
+    /// The session's transaction counters.
     pub(super) usage: Usage,
     /// Codes of the errors that it has written, until they are taken.
     pub(super) errors: Vec<SqlState>,
@@ -130,12 +130,12 @@ impl PgSession {
         }
     }
 
-    /// Says whom the client may be.
+    /// Sets how the client must authenticate.
     pub fn admit(&mut self, admission: Admission) {
         self.admission = admission;
     }
 
-    /// Who it is to a client that wants to cancel it.
+    /// The session's key for cancel requests.
     pub fn identity(&self) -> Identity {
         self.identity
     }
@@ -155,19 +155,19 @@ impl PgSession {
         &self.settings
     }
 
-    /// Says in which schema it makes temporary tables.
+    /// Sets the schema for the session's temporary tables.
     pub fn keep_temporary_in(&mut self, schema: Arc<str>) {
         self.settings.keep_temporary_in(schema);
     }
 
-    /// It may have temporary tables from now on: names may mean those.
+    /// Includes the temporary schema in name resolution from now on.
     pub fn use_temporary(&mut self) {
         let path = Arc::clone(self.settings.names_rest_on());
         self.settings.use_temporary();
         self.look_up_again(&path);
     }
 
-    /// Begins it without a client, as a role that nobody has to prove, with a `statement_timeout`.
+    /// Starts an internal session without a client or authentication, with a `statement_timeout`.
     pub fn serve_as(&mut self, role: &str, timeout: &str) {
         self.begin_as(role);
         let set = self.settings.set_at_startup("statement_timeout", timeout);
@@ -175,7 +175,7 @@ impl PgSession {
         self.phase = Phase::Ready;
     }
 
-    /// Its settings are those of a new session of a role.
+    /// Resets the settings to those of a new session of `role`.
     pub(super) fn begin_as(&mut self, role: &str) {
         let names = self.settings.format().names.clone();
         let temporary = Arc::clone(self.settings.temporary_schema());
@@ -184,8 +184,8 @@ impl PgSession {
         self.settings.see(names);
     }
 
-    /// Takes input and returns how many bytes; fewer than given means: step, then feed the rest.
-    /// No bytes are the end of the input: what came before is answered, then the session ends.
+    /// Buffers input, and returns the number of bytes accepted. If that is not all, call `step` and
+    /// feed the rest. Empty input means EOF: earlier messages are answered, then the session ends.
     pub fn feed(&mut self, input: &[u8]) -> usize {
         self.input_ended |= input.is_empty();
         if self.phase == Phase::Closing {
@@ -203,8 +203,7 @@ impl PgSession {
         taken
     }
 
-    /// Bytes of a message that has not come whole, or waits for the end of what runs; 0 while there is
-    /// no more than any session may have.
+    /// The size of the unprocessed input, or 0 while it is within every session's normal allowance.
     pub fn arriving_bytes(&self) -> usize {
         Some(self.unread().len()).filter(|bytes| *bytes > INPUT_SLACK_BYTES).unwrap_or(0)
     }
@@ -224,18 +223,17 @@ impl PgSession {
         self.input.get(self.consumed..).unwrap_or_default()
     }
 
-    /// Tells which version of the catalog is the newest: before a statement of an older one is bound
-    /// or described it is looked at again.
+    /// Sets the newest catalog version. Older statements are revalidated before Bind or Describe.
     pub fn catalog_is(&mut self, version: u64) {
         self.catalog_version = version;
     }
 
-    /// Says what relations are called.
+    /// Sets the dictionary that resolves the names of relations.
     pub fn see(&mut self, names: Dictionary) {
         self.settings.see(names);
     }
 
-    /// What expressions of its next statement may know.
+    /// The evaluation context for the next statement's expressions.
     pub fn eval(&self) -> EvalContext {
         EvalContext {
             transaction_time: self.transaction_time.unwrap_or(self.now),
@@ -248,8 +246,8 @@ impl PgSession {
         }
     }
 
-    /// Works until it needs input, an outcome, or room for output, or its turn is over. `now` is
-    /// the wall clock in microseconds since 2000-01-01 UTC.
+    /// Runs until the session needs input, an outcome or output buffer space, or has used its
+    /// message budget. `now` is the wall clock in microseconds since 2000-01-01 UTC.
     pub fn step(&mut self, now: i64) -> Progress {
         self.now = now;
         for _ in 0..MESSAGES_A_STEP {
@@ -257,7 +255,7 @@ impl PgSession {
                 self.sendable = self.out.len();
                 return Progress::Closing;
             }
-            // Before rows that have come, too: who does not read gets no more of them.
+            // This precedes pending rows too, so a client that does not read gets no more.
             if self.out.len() - self.taken > OUT_BYTES_MAX {
                 self.sendable = self.out.len();
                 return Progress::Flooded;
@@ -361,7 +359,7 @@ impl PgSession {
         }
     }
 
-    /// The answer to the request that is out.
+    /// Delivers the outcome of the pending request.
     pub fn resume(&mut self, outcome: Outcome) {
         if !self.awaiting {
             return; // The session gave the statement up in the meantime.
@@ -400,7 +398,7 @@ impl PgSession {
         }
     }
 
-    /// Asks for something and waits.
+    /// Issues a request, and waits for its outcome in `activity`.
     pub(super) fn ask(&mut self, request: Request, activity: Activity) {
         assert!(!self.awaiting, "one request at a time");
         self.awaiting = true;
@@ -408,13 +406,13 @@ impl PgSession {
         self.requests.push_back(request);
     }
 
-    /// Goes on with what is here already, as if it were the answer to something asked.
+    /// Schedules an outcome that is already known, as if the driver had delivered it.
     pub(super) fn answer_later(&mut self, outcome: Outcome, activity: Activity) {
         assert!(!self.awaiting && self.outcome.is_none(), "one answer at a time");
         (self.awaiting, self.activity, self.outcome) = (true, activity, Some(outcome));
     }
 
-    /// Tells something that has no answer.
+    /// Issues a request that has no outcome.
     pub(super) fn tell(&mut self, request: Request) {
         self.requests.push_back(request);
     }
@@ -432,7 +430,7 @@ impl PgSession {
     /// Takes output that may be sent, at most so many bytes.
     pub fn take_out(&mut self, bytes_max: usize) -> Option<Vec<u8>> {
         if self.taken == 0 && self.sendable == self.out.len() && self.sendable <= bytes_max {
-            // All of it: it moves.
+            // Everything is taken, so move the buffer instead of copying it.
             self.sendable = 0;
             return Some(std::mem::take(&mut self.out)).filter(|bytes| !bytes.is_empty());
         }
@@ -451,7 +449,7 @@ impl PgSession {
         Some(bytes)
     }
 
-    /// Whether its client has not proved yet who it is.
+    /// Whether startup or authentication is still in progress.
     pub fn is_starting(&self) -> bool {
         matches!(self.phase, Phase::Startup | Phase::Entering)
     }
@@ -462,7 +460,7 @@ impl PgSession {
         matches!(self.activity, Activity::None) && !is_waiting
     }
 
-    /// Whether the client was told that a transaction may begin, and has begun none.
+    /// Whether the session is ready and idle outside any transaction.
     pub fn is_between_transactions(&self) -> bool {
         self.phase == Phase::Ready && self.transaction_time.is_none() && self.is_idle()
     }
@@ -481,7 +479,7 @@ impl PgSession {
         }
     }
 
-    /// Writes a FATAL error and ends the session, which ends once: nothing is said after it.
+    /// Writes a FATAL error and ends the session. Later calls do nothing.
     pub(super) fn end(&mut self, error: &Error) {
         if self.phase == Phase::Closing {
             return;

@@ -1,4 +1,4 @@
-//! The simple protocol: a text of statements, run one after the other.
+//! The simple protocol: runs the statements of a query string in order.
 
 use std::collections::VecDeque;
 
@@ -63,7 +63,8 @@ impl PgSession {
         self.next_piece(VecDeque::from(pieces));
     }
 
-    /// A statement is through. What ends with the last one is committed before its client hears of it.
+    /// Completes a statement. After the last one, the implicit transaction commits before the tag
+    /// is sent.
     pub(super) fn piece_done(&mut self, tag: String, rest: VecDeque<Piece>) {
         if rest.is_empty() && self.has_to_commit() {
             self.commit(tag, After::Pieces(rest));
@@ -150,7 +151,7 @@ impl PgSession {
         }
     }
 
-    /// What a statement of a query string comes to, with its values.
+    /// Checks that a statement may run, and resolves an EXECUTE to its target and values.
     fn runnable(
         &self,
         statement: &Arc<Prepared>,

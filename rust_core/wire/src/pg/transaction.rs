@@ -1,14 +1,14 @@
-//! The transaction that a session is in: where it begins and ends, and what its statements may do.
+//! A session's transaction state: where transactions begin and end, and which statements may run.
 //!
 //! ```text
-//! None      each query string and each Sync ends one; a statement that is alone commits by itself
-//! Implicit  the same for a query string of several statements, which PostgreSQL takes for a block
-//! Open      from BEGIN on
-//! Failed    a statement of a block has failed: nothing runs until it is rolled back
+//! None      each query string or Sync ends a transaction; a lone statement autocommits
+//! Implicit  a query string of several statements, which PostgreSQL treats as a block
+//! Open      after BEGIN
+//! Failed    a statement in a block failed: nothing runs until a rollback
 //! ```
 //!
-//! The driver has the transaction's writes. It learns of one when a statement of it is to run that is not
-//! alone, and hears how it ends.
+//! The driver holds the transaction's writes. It learns of a transaction with the first statement
+//! that does not autocommit, and is told how it ends.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Severity, SqlState, sqlstate};
@@ -25,7 +25,7 @@ use super::session::PgSession;
 /// Savepoints that a transaction can have, one in the other.
 const SAVEPOINTS_MAX: usize = 1 << 16;
 
-/// What a session's statements are in.
+/// The state of the transaction block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Block {
     #[default]
@@ -43,23 +43,23 @@ pub(super) struct Transaction {
     is_known: bool,
     /// The next one begins with its end, as it did itself (AND CHAIN).
     chains: bool,
-    /// Nothing of it has happened.
+    /// Whether the transaction was rolled back.
     is_undone: bool,
     /// The innermost is the last.
     savepoints: Vec<Savepoint>,
-    /// Foreign keys that are to be looked at before it commits, by their OIDs.
+    /// The OIDs of the deferred foreign keys to check before commit.
     pub owed: Set<u32>,
     /// The settings as it found them; `None` until it changes one.
     settings_before: Option<Box<Settings>>,
-    /// What the client was told of settings, where that may have changed since.
+    /// The settings last reported to the client, if they may have changed since.
     told: Option<Vec<(&'static str, String)>>,
 }
 
-/// Whether the session's node is another than the primary.
+/// Whether the session's node is a standby rather than the primary.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Standby {
     pub is_so: bool,
-    /// What `in_hot_standby` says.
+    /// The current value of `in_hot_standby`.
     pub is_shown: bool,
 }
 
@@ -81,7 +81,7 @@ impl Transaction {
         self.savepoints.drain(from..).find_map(|savepoint| savepoint.settings)
     }
 
-    /// What ReadyForQuery says of it.
+    /// The status byte for ReadyForQuery.
     pub fn status(&self) -> u8 {
         match self.block {
             Block::None | Block::Implicit => b'I',
@@ -91,11 +91,11 @@ impl Transaction {
     }
 }
 
-/// What a transaction command comes to: its tag, and whether the driver has to commit first.
+/// The result of a transaction command: its tag, and whether the driver must commit first.
 type Carried = (&'static str, bool);
 
 impl PgSession {
-    /// Tells whether the node is another than the primary: the next transaction shows it.
+    /// Sets whether the node is a standby. The client sees the change with its next transaction.
     pub fn stands_by(&mut self, is_so: bool) {
         self.standby.is_so = is_so;
     }
@@ -118,12 +118,12 @@ impl PgSession {
         }
     }
 
-    /// Its connection is gone: a transaction that is under way counts as taken back.
+    /// Counts an open transaction as rolled back, after the connection was lost.
     pub fn give_up(&mut self) {
         self.usage.rollbacks += i64::from(self.transaction_time.take().is_some());
     }
 
-    /// What it has done so far.
+    /// The session's activity counters.
     pub fn usage(&self) -> Usage {
         Usage { sessions: 1, open: 1, ..self.usage }
     }
@@ -139,7 +139,7 @@ impl PgSession {
         (self.transaction_time.filter(|_| message.is_some()), message)
     }
 
-    /// What it does, in the words of `pg_stat_activity`.
+    /// The session's state, as `pg_stat_activity` shows it.
     pub fn state(&self) -> &'static str {
         match self.transaction.block {
             _ if !self.is_idle() => "active",
@@ -154,8 +154,8 @@ impl PgSession {
         self.transaction.is_known && !self.is_in_block()
     }
 
-    /// Whether it makes a difference that nothing follows a statement in its transaction: then it
-    /// commits by itself, and only the Sync after it tells.
+    /// Whether a statement must wait for the next message: it autocommits only if Sync follows, and
+    /// for this statement that matters.
     pub(super) fn waits_for_sync(&self, statement: &Prepared) -> bool {
         let is_alone = !self.transaction.is_known && !self.is_in_block();
         let is_query = matches!(statement.body, Body::Query(_));
@@ -169,7 +169,8 @@ impl PgSession {
         self.transaction.is_known = true;
     }
 
-    /// What is asked of the driver for a statement; `is_last` if nothing follows it in its transaction.
+    /// Builds the `Run` request for a statement; `is_last` if nothing follows it in its
+    /// transaction.
     pub(super) fn run_request(
         &mut self,
         statement: Arc<Prepared>,
@@ -195,7 +196,7 @@ impl PgSession {
         Request::Run { statement, parameters, is_part }
     }
 
-    /// Why a statement may not run where the session is, if so.
+    /// The error for a statement that the transaction's state forbids, if any.
     pub(super) fn refusal(&self, statement: &Prepared) -> Option<Error> {
         if let Some(error) = self.refusal_of_failed(Some(statement)) {
             return Some(error);
@@ -219,8 +220,8 @@ impl PgSession {
         Some(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message))
     }
 
-    /// What is told of a statement in a block that has failed, unless it ends that; `None` is one that
-    /// could not even be bound.
+    /// The error for a statement in a failed block, unless the statement ends the failure.
+    /// `statement` is `None` if it could not be bound.
     pub(super) fn refusal_of_failed(&self, statement: Option<&Prepared>) -> Option<Error> {
         use TransactionVerb as Verb;
         let ends = statement.is_some_and(|statement| match &statement.body {
@@ -237,8 +238,8 @@ impl PgSession {
         })
     }
 
-    /// What is told where a text could not be bound: in a block that has failed nothing is, but for
-    /// what is no statement at all.
+    /// The error to report for a bind failure. In a failed block, only syntax errors keep their own
+    /// message.
     pub(super) fn failure_to_bind(&self, error: Error) -> Error {
         let is_syntax = error.sqlstate == sqlstate::SYNTAX_ERROR;
         self.refusal_of_failed(None).filter(|_| !is_syntax).unwrap_or(error)
@@ -272,7 +273,7 @@ impl PgSession {
         }
     }
 
-    /// A command is through that changed nothing of the transaction.
+    /// Completes a command that did not change the transaction's state.
     pub(super) fn command_done(&mut self, tag: String, after: After) {
         match after {
             After::Pieces(rest) => self.piece_done(tag, rest),
@@ -302,8 +303,8 @@ impl PgSession {
         }
     }
 
-    /// Writes an error of the current message; in the extended protocol what follows is skipped.
-    /// It leaves at once: there are clients that send Sync only when they have seen it.
+    /// Reports an error, and skips messages until Sync. The error is flushed at once, because some
+    /// clients send Sync only after seeing it.
     pub(super) fn fail_extended(&mut self, error: &Error) {
         self.fail_transaction();
         self.write_error(error);
@@ -316,7 +317,7 @@ impl PgSession {
         codec::write_error(&mut self.out, error, self.settings.client_encoding());
     }
 
-    /// The code of an error that the client was told; each is given once.
+    /// Takes the SQLSTATE of one error sent to the client; each is returned once.
     pub fn take_error(&mut self) -> Option<SqlState> {
         self.errors.pop()
     }
@@ -409,7 +410,7 @@ impl PgSession {
         })
     }
 
-    /// All is as it was at a savepoint, which stays; those within it are gone.
+    /// Rolls back to a savepoint, keeping it and dropping those nested in it.
     fn back_to_savepoint(&mut self, at: usize) {
         if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
             self.put_settings_back(*settings);
@@ -422,7 +423,7 @@ impl PgSession {
         self.tell(Request::RollbackTo(at));
     }
 
-    /// A statement has failed, and with it its transaction: all of it, or back to the last savepoint.
+    /// Handles a failed statement: rolls back to the last savepoint, or else the whole transaction.
     pub(super) fn fail_transaction(&mut self) {
         match self.transaction.block {
             Block::Failed => {}
@@ -437,7 +438,7 @@ impl PgSession {
         }
     }
 
-    /// Nothing of the transaction has happened.
+    /// Rolls back the transaction's writes and settings.
     fn roll_back(&mut self) {
         self.transaction.is_undone = true;
         if std::mem::take(&mut self.transaction.is_known) {
@@ -450,8 +451,7 @@ impl PgSession {
         }
     }
 
-    /// The transaction is over: the next one begins with the next statement. Settings last, but for
-    /// those that were for it alone.
+    /// Ends the transaction, and discards its local settings. The next statement starts a new one.
     pub(super) fn end_transaction(&mut self) {
         self.keep_cursors();
         self.drop_portals();
@@ -475,7 +475,7 @@ impl PgSession {
         }
     }
 
-    /// Ends the transaction, unless the client has begun a block, and says that it may go on.
+    /// Ends the transaction unless a block is open, and sends ReadyForQuery.
     pub(super) fn ready(&mut self) {
         self.skipping = false;
         if !self.is_in_block() {
@@ -487,7 +487,7 @@ impl PgSession {
         self.sendable = self.out.len();
     }
 
-    /// The client has sent a Sync.
+    /// Handles a Sync.
     pub(super) fn sync(&mut self) {
         if self.has_to_commit() {
             self.commit(String::new(), After::Sync);
@@ -496,13 +496,13 @@ impl PgSession {
         }
     }
 
-    /// Says something of the transaction that is no error.
+    /// Sends a warning.
     fn warn(&mut self, code: SqlState, message: &str) {
         let warning = Error::new(code, message).with_severity(Severity::Warning);
         self.notices(&[warning]);
     }
 
-    /// Says that a statement is about a transaction that ends with it.
+    /// Warns if a statement that needs a transaction block runs outside one.
     pub(super) fn warn_outside_block(&mut self, statement: &str) {
         if self.transaction.block == Block::None {
             let message = format!("{statement} can only be used in transaction blocks");
@@ -510,7 +510,7 @@ impl PgSession {
         }
     }
 
-    /// Changes settings, for as long as the transaction does not fail.
+    /// Changes settings, saving the old ones for a rollback.
     pub(super) fn change_settings(
         &mut self,
         change: impl FnOnce(&mut Settings) -> Result<()>,
@@ -538,7 +538,7 @@ impl PgSession {
         self.look_up_again(&path);
     }
 
-    /// Tells the client of settings that it follows, where they have changed.
+    /// Sends a `ParameterStatus` for each reported setting that has changed.
     pub(super) fn tell_of_settings(&mut self) {
         let Some(told) = self.transaction.told.take() else { return };
         for (old, new) in told.into_iter().zip(self.settings.reported()) {
@@ -548,8 +548,7 @@ impl PgSession {
         }
     }
 
-    /// Where the path or the role was another, names may mean something else now: what was prepared is
-    /// looked at again.
+    /// Marks all prepared statements for revalidation if the search path or role has changed.
     pub(super) fn look_up_again(&mut self, path: &str) {
         if *path != **self.settings.names_rest_on() {
             for statement in self.statements.values_mut() {

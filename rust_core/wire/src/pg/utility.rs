@@ -1,4 +1,4 @@
-//! Statements that work on the session alone, and what a session refuses before it asks anybody.
+//! Utility statements that affect only the session, such as SET, SHOW and DISCARD.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::schema::Step;
@@ -12,7 +12,7 @@ use super::session::PgSession;
 use super::transaction::Block;
 
 impl PgSession {
-    /// Carries a utility out; returns the rows of text that it shows.
+    /// Runs a utility statement, and returns its rows of text.
     pub(super) fn run_utility(&mut self, utility: &Utility) -> Result<Vec<Vec<String>>> {
         match utility {
             Utility::Set { name, value, local } => {
@@ -84,7 +84,7 @@ impl PgSession {
         Ok(Vec::new())
     }
 
-    /// What drops the temporary tables that go with what a utility has discarded.
+    /// The step that drops temporary tables for DISCARD ALL, if the session uses any.
     pub(super) fn discarding(&self, utility: &Utility) -> Option<Step> {
         let discards = matches!(utility, Utility::Discard(Discard::All));
         let step = || Step::of("DISCARD TEMP".to_owned());
@@ -126,7 +126,8 @@ impl PgSession {
         }
     }
 
-    /// Takes note of what a statement has done to sequences, whatever becomes of its transaction.
+    /// Records a statement's sequence values for `currval` and `lastval`. A rollback does not
+    /// undo this.
     pub fn note_sequences(&mut self, news: &SequenceNews) {
         let (values, last) = &mut self.drawn;
         for (sequence, value) in &news.drawn {

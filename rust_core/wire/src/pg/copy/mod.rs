@@ -1,10 +1,11 @@
-//! COPY: the client's data as rows of INSERTs, and rows of a query as data for the client.
+//! COPY FROM STDIN, run as batched INSERTs, and COPY TO STDOUT, run as a query.
 //!
-//! - All that one COPY inserts is one transaction. Rows wait until there are many; while they are
-//!   inserted as many others are read, and then the client's next bytes are not.
-//! - A row may refer to a later one, so a table's foreign keys to itself are checked after the last INSERT.
-//! - After an error what the client still sends of its data is passed over.
-//! - Only a query string can hold it, as drivers send it.
+//! - All rows of a COPY are inserted in one transaction. The next batch is parsed while one is
+//!   inserted; once it is full, reading from the client pauses.
+//! - A row may refer to a later one, so self-referencing foreign keys are checked after the last
+//!   INSERT.
+//! - After an error, the client's remaining data is discarded.
+//! - COPY is supported only in the simple protocol, which is how client libraries send it.
 
 mod reader;
 mod writer;
@@ -37,7 +38,7 @@ const BYTES_MAX: usize = 1 << 20;
 /// Characters of a bad value that its error shows.
 const SHOWN_MAX: usize = 100;
 
-/// Data that come from a client.
+/// The state of a COPY FROM STDIN.
 pub(super) struct Incoming {
     copy: Arc<Copy>,
     /// The statements after it.
@@ -54,7 +55,7 @@ pub(super) struct Incoming {
     copied: u64,
     /// The client has sent all.
     is_all: bool,
-    /// What is wrong with a row that came while others were inserted.
+    /// An error in a row that was read ahead during an INSERT.
     failed: Option<Error>,
     /// Foreign keys that the INSERTs have skipped, by OID.
     unchecked_keys: Set<u32>,
@@ -62,7 +63,7 @@ pub(super) struct Incoming {
     is_checking: bool,
 }
 
-/// Data that go to a client.
+/// The state of a COPY TO STDOUT.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     copy: Arc<Copy>,
@@ -95,7 +96,7 @@ impl Incoming {
         Ok(true)
     }
 
-    /// Says of an error where in the data it is.
+    /// Adds the position in the COPY data to an error's context.
     fn blame(&self, error: Error, place: &str) -> Error {
         let CopyWith::Table { name: (_, table), .. } = &self.copy.with else { return error };
         error.with_position(0).with_context(format!("COPY {table}, {place}"))
@@ -114,7 +115,7 @@ impl Incoming {
 }
 
 impl PgSession {
-    /// Begins a COPY of a query string.
+    /// Starts a COPY from a simple query.
     pub(super) fn begin_copy(&mut self, copy: Arc<Copy>, rest: VecDeque<Piece>) {
         let CopyWith::Table { columns, need, .. } = &copy.with else {
             let CopyWith::Query(text) = &copy.with else { unreachable!("matched above") };
@@ -125,7 +126,7 @@ impl PgSession {
             self.ask(request, Activity::CopyingOut(outgoing));
             return;
         };
-        // The client is to know before it sends all.
+        // Check privileges before the client sends its data.
         if let Err(error) = needs::check(&[*need], &self.settings.format().names) {
             self.fail_simple(&error, 0);
             return;
@@ -159,7 +160,7 @@ impl PgSession {
         given.unwrap_or_else(|| self.settings.client_encoding())
     }
 
-    /// A message while data are expected.
+    /// Handles a message during COPY FROM STDIN.
     pub(super) fn copy_message(&mut self, message: Frontend) {
         let incoming = self.incoming.as_mut().expect("the caller looked");
         match message {
@@ -180,7 +181,7 @@ impl PgSession {
         self.go_on_copying();
     }
 
-    /// The data end with an error, and the query string with them.
+    /// Aborts the COPY and the rest of its query string.
     pub(super) fn fail_copy(&mut self, error: &Error) {
         self.incoming = None;
         self.fail_simple(error, 0);
@@ -194,7 +195,8 @@ impl PgSession {
         }
     }
 
-    /// Reads the next data while rows are inserted, if there is room and they have come; whether it did.
+    /// Reads ahead during an INSERT, unless the next batch is full. Returns whether it took a
+    /// message.
     pub(super) fn copy_ahead(&mut self) -> bool {
         let has_room = |it: &Incoming| !it.is_full() && it.failed.is_none();
         if !matches!(self.activity, Activity::CopyingIn)
@@ -287,7 +289,7 @@ impl PgSession {
         self.ask(request, Activity::CopyingIn);
     }
 
-    /// An INSERT was prepared or has ended, or the foreign keys were checked.
+    /// Handles the outcome of preparing or running an INSERT, or of the foreign key check.
     pub(super) fn copying_in_outcome(&mut self, outcome: Outcome) {
         self.settings.leave_untouched(Vec::new());
         let Some(incoming) = self.incoming.as_mut() else { return };
@@ -305,7 +307,7 @@ impl PgSession {
                 incoming.copied += rows;
                 self.go_on_copying();
             }
-            // Of data, or of a constraint: which of the rows it was is not known.
+            // A data or constraint error, for which the exact row is unknown.
             Outcome::Failed(error) if matches!(&error.sqlstate.as_str()[..2], "22" | "23") => {
                 let (first, last) = incoming.inserted;
                 let error = incoming.blame(error, &format!("one of lines {first} to {last}"));
@@ -316,7 +318,7 @@ impl PgSession {
         }
     }
 
-    /// What the query of a COPY TO has come to.
+    /// Handles an outcome of the query of a COPY TO.
     pub(super) fn copying_out_outcome(&mut self, outgoing: Outgoing, outcome: Outcome) {
         let Outgoing { copy, rest, statement, mut prefix } = outgoing;
         let is_binary = copy.form.format == CopyFormat::Binary;

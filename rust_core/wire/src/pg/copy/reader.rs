@@ -1,4 +1,4 @@
-//! Rows of COPY FROM STDIN, out of bytes that come in pieces.
+//! An incremental parser for the rows of COPY FROM STDIN.
 
 use std::borrow::Cow;
 
@@ -12,14 +12,14 @@ use crate::pg::encoding::decode;
 /// What binary data begin with.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
 
-/// A row: its values as they came, `None` for NULL.
+/// The raw fields of a row; `None` is NULL.
 pub type Fields<'a> = Vec<Option<Cow<'a, [u8]>>>;
 
 fn bad(message: impl Into<String>) -> Error {
     Error::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
 }
 
-/// Finds rows in bytes.
+/// Splits COPY data into rows and fields.
 pub struct Reader {
     form: CopyForm,
     columns: Vec<String>,
@@ -45,7 +45,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// For rows of these columns.
+    /// Creates a reader for rows with these columns.
     pub fn new(form: CopyForm, columns: Vec<String>, encoding: Encoding) -> Self {
         let (buffer, has_begun, has_ended) = (Vec::new(), false, false);
         Self {
@@ -65,12 +65,12 @@ impl Reader {
         }
     }
 
-    /// The line in which the last row has ended, from 1 on.
+    /// The 1-based number of the line on which the last row ended.
     pub fn lines(&self) -> u64 {
         self.lines
     }
 
-    /// Takes bytes.
+    /// Buffers more input.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.buffer.drain(..self.start);
         self.at -= self.start;
@@ -78,7 +78,7 @@ impl Reader {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The next whole row; with `is_all` nothing follows what has come.
+    /// Returns the next complete row. `is_all` means that no more input will come.
     ///
     /// # Errors
     /// `22P04` for malformed data, `54000` for a row that is too long, `22P05` for a byte that the encoding

@@ -1,4 +1,4 @@
-//! Rows of COPY TO STDOUT, as bytes.
+//! Encodes the rows of COPY TO STDOUT.
 
 use phantom_base::Result;
 use phantom_sql::copy::{CopyForm, CopyFormat};
@@ -7,9 +7,9 @@ use phantom_types::{Batch, SessionFormat, TypeId, ValueRef, format};
 
 use crate::pg::encoding::encode_tail;
 
-/// What binary data begin with: signature, flags, no extension.
+/// The binary header: signature, flags, and an empty extension.
 pub const BINARY_HEAD: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
-/// What they end with.
+/// The binary trailer.
 pub const BINARY_END: &[u8] = &[0xFF, 0xFF];
 
 /// Appends a row of a batch.
@@ -72,7 +72,7 @@ fn write_binary(
     Ok(())
 }
 
-/// The names of columns as a first line.
+/// Appends the header line with the column names.
 pub fn write_header(form: &CopyForm, names: &[&str], out: &mut Vec<u8>) {
     for (at, name) in names.iter().enumerate() {
         if at > 0 {

@@ -1,4 +1,5 @@
-//! DECLARE, FETCH, MOVE and CLOSE; and how a portal that runs makes way for other statements.
+//! DECLARE, FETCH, MOVE and CLOSE, and buffering a running portal so that another statement can
+//! run.
 
 use std::collections::VecDeque;
 
@@ -15,19 +16,19 @@ use crate::pg::message::{Outcome, Piece, Request};
 use crate::pg::session::PgSession;
 use crate::pg::transaction::Block;
 
-/// What goes on when rows of a portal are here.
+/// The work to resume once a portal's rows are buffered.
 #[derive(Debug)]
 pub(in crate::pg) enum Waiting {
-    /// A message that they were in the way of.
+    /// A message that had to wait for the running portal.
     Message(Frontend),
     /// A statement of a query string, with its values, and the statements after it.
     Piece(Arc<Prepared>, Vec<Datum>, VecDeque<Piece>),
-    /// The end of a DECLARE; all rows have to be here if the cursor outlives its transaction.
+    /// The completion of DECLARE. A cursor that outlives its transaction buffers all rows first.
     Declare(After, Life),
 }
 
 impl PgSession {
-    /// Whether a statement needs the driver for itself.
+    /// Whether a statement needs exclusive use of the driver.
     fn needs_driver(&self, statement: &Prepared) -> bool {
         match &statement.body {
             Body::Query(_) | Body::Schema(_) | Body::Copy(_) | Body::Declare(_) | Body::Lock(_) => {
@@ -45,19 +46,19 @@ impl PgSession {
         }
     }
 
-    /// The portal that is in the way of a statement.
+    /// The running portal that must be buffered before a statement can run.
     pub(in crate::pg) fn portal_before(&self, statement: &Prepared) -> Option<String> {
         let mut portals = self.portals.iter();
         let running = portals.find(|(_, portal)| portal.is_running());
         running.filter(|_| self.needs_driver(statement)).map(|(name, _)| name.to_owned())
     }
 
-    /// Fetches the rest of a portal and keeps it here; then goes on with what it was in the way of.
+    /// Fetches and buffers a portal's remaining rows, then resumes `then`.
     pub(in crate::pg) fn keep_rest(&mut self, portal: String, then: Waiting) {
         self.ask(Request::More, Activity::Keeping { portal, then });
     }
 
-    /// The driver has answered with rows that are to be kept.
+    /// Handles an outcome while a portal's rows are being buffered.
     pub(in crate::pg) fn keep_outcome(&mut self, name: String, then: Waiting, outcome: Outcome) {
         let rest = self.rest_of(&name);
         match outcome {
@@ -73,7 +74,8 @@ impl PgSession {
                 self.notices(&notices);
             }
             Outcome::Failed(error) => {
-                // It is told to whoever asks for the rows before it, unless somebody ended what waits.
+                // The error is saved for the portal's next fetch. A cancellation also fails the
+                // waiting work.
                 *rest = Rest { end: Some(Err(error.clone())), ..Rest::default() };
                 if error.sqlstate == sqlstate::QUERY_CANCELED {
                     self.fail_waiting(&error, &then);
@@ -97,7 +99,7 @@ impl PgSession {
         }
     }
 
-    /// DECLARE: its query begins now, so that it sees what there is now.
+    /// DECLARE. The query starts at once, so that it sees the current snapshot.
     pub(in crate::pg) fn declare(
         &mut self,
         declare: &Declare,
@@ -160,7 +162,7 @@ impl PgSession {
         }
     }
 
-    /// Runs a portal for those who want its rows; `is_last` as in `run_request`.
+    /// Starts a portal to serve `fetch`; `is_last` as in `run_request`.
     pub(in crate::pg) fn run_portal(
         &mut self,
         statement: Arc<Prepared>,
@@ -174,10 +176,10 @@ impl PgSession {
         self.ask(request, Activity::Executing(fetch));
     }
 
-    /// CLOSE of one cursor, or of all but the portal that says so.
+    /// Closes one cursor, or all portals except utility ones such as the CLOSE itself.
     ///
     /// # Errors
-    /// `34000` for a cursor that there is not.
+    /// `34000` if the cursor does not exist.
     pub(in crate::pg) fn close_cursor(&mut self, name: Option<&str>) -> Result<()> {
         match name {
             None => self.keep_portals(Portal::is_utility),

@@ -1,4 +1,4 @@
-//! Rows of a portal on their way to the client: for Execute, FETCH and MOVE.
+//! Sends a portal's rows to the client, for Execute, FETCH and MOVE.
 
 use phantom_base::Error;
 
@@ -8,19 +8,19 @@ use crate::pg::codec;
 use crate::pg::message::{Outcome, Request};
 use crate::pg::session::PgSession;
 
-/// Rows that are wanted of a portal.
+/// A request for rows from a portal.
 #[derive(Debug)]
 pub(in crate::pg) struct Fetch {
     pub portal: String,
-    /// How many; `None` is all.
+    /// The row limit; `None` means all rows.
     pub wanted: Option<u64>,
     pub formats: Vec<i16>,
     pub by: For,
-    /// How many there were so far.
+    /// The number of rows fetched so far.
     pub got: u64,
 }
 
-/// What wants them.
+/// The command that requests the rows.
 #[derive(Debug)]
 pub(in crate::pg) enum For {
     Execute,
@@ -29,7 +29,7 @@ pub(in crate::pg) enum For {
 }
 
 impl PgSession {
-    /// The driver has answered the portal that runs.
+    /// Handles an outcome of the running portal.
     pub(in crate::pg) fn fetch_outcome(&mut self, fetch: Fetch, outcome: Outcome) {
         let rest = self.rest_of(&fetch.portal);
         match outcome {
@@ -49,7 +49,7 @@ impl PgSession {
         self.go_on_fetching(fetch);
     }
 
-    /// Sends a batch that is here, then the next one or more of the driver's, until it is enough.
+    /// Sends buffered rows, and requests more from the driver until the fetch is satisfied.
     pub(in crate::pg) fn go_on_fetching(&mut self, mut fetch: Fetch) {
         let statement = self.portal(&fetch.portal).statement.clone();
         let rest = self.rest_of(&fetch.portal);
@@ -95,7 +95,7 @@ impl PgSession {
         }
     }
 
-    /// There are as many rows as were wanted; or no more, and then it is known how many there were.
+    /// Completes a fetch. `all` is the total row count if the portal is exhausted.
     fn fetched(&mut self, fetch: Fetch, all: Option<u64>) {
         let Fetch { portal, got, by, .. } = fetch;
         match (by, all) {

@@ -1,15 +1,15 @@
-//! What a session keeps by name: statements, and portals, which are a statement with values and the rows
-//! that it has not sent.
+//! A session's prepared statements and portals. A portal is a statement with its parameter values
+//! and unsent rows.
 //!
-//! - A driver runs one query of a session at a time. Where another is to run while a portal has more to
-//!   come, its rest is fetched and kept here first; the account of statements' memory has it.
-//! - Cursors are portals; only their statements are said otherwise.
+//! - The driver runs one query per session at a time. Before another starts, a running portal's
+//!   remaining rows are fetched and buffered here, and count as statement memory.
+//! - A cursor is a portal that is controlled through SQL.
 //!
 //! ```text
-//! fetch    rows on their way to the client
-//! cursor   DECLARE, FETCH, MOVE, CLOSE, and making way for other statements
+//! fetch    sending a portal's rows
+//! cursor   DECLARE, FETCH, MOVE, CLOSE, and buffering a running portal
 //! prepared PREPARE, EXECUTE
-//! named    where both are kept
+//! named    the map that holds statements or portals
 //! ```
 
 mod cursor;
@@ -30,15 +30,15 @@ pub(super) use cursor::Waiting;
 pub(super) use fetch::{Fetch, For};
 pub(super) use named::ByName;
 
-/// What Parse makes.
+/// A prepared statement, as created by Parse or PREPARE.
 #[derive(Clone, Debug)]
 pub(super) struct Statement {
     pub prepared: Arc<Prepared>,
-    /// The version of the catalog that it was last found to be good for.
+    /// The catalog version against which it was last validated.
     pub catalog_version: u64,
 }
 
-/// What Bind makes, or DECLARE.
+/// A portal, as created by Bind or DECLARE.
 #[derive(Debug)]
 pub(super) struct Portal {
     pub statement: Arc<Prepared>,
@@ -46,7 +46,7 @@ pub(super) struct Portal {
     pub result_formats: Vec<i16>,
     /// Its rows; `None` before it is run.
     pub rest: Option<Rest>,
-    /// How many savepoints there were when it came.
+    /// The savepoint depth at its creation.
     pub depth: usize,
     /// How long it lasts.
     pub life: Life,
@@ -66,18 +66,18 @@ pub(super) enum Life {
 /// The rows of a portal that were not sent.
 #[derive(Debug, Default)]
 pub(super) struct Rest {
-    /// Those that are here.
+    /// The buffered batches.
     batches: VecDeque<Batch>,
     /// How many of the first batch were sent.
     sent: usize,
-    /// What they take.
+    /// The size of the buffered batches.
     bytes: usize,
-    /// Once the driver has no more: how many rows there were in all, or the error behind them.
+    /// Set once the query has ended: the total row count, or its error.
     end: Option<Result<u64>>,
 }
 
 impl Rest {
-    /// That of a statement which has ended.
+    /// The state of a finished statement, with no rows left.
     pub fn ended() -> Self {
         Self { end: Some(Ok(0)), ..Self::default() }
     }
@@ -89,7 +89,7 @@ impl Rest {
         Some(batch)
     }
 
-    /// Puts a batch before those that are here.
+    /// Buffers a batch at the front.
     pub(in crate::pg) fn put_first(&mut self, batch: Batch) {
         self.bytes += batch.size_bytes();
         self.batches.push_front(batch);
@@ -103,13 +103,13 @@ impl Rest {
 }
 
 impl Portal {
-    /// One that has not run; it lasts as long as its transaction.
+    /// Creates a portal that has not run, and that lasts until its transaction ends.
     pub fn new(statement: Arc<Prepared>, parameters: Vec<Datum>, result_formats: Vec<i16>) -> Self {
         let (rest, depth, life) = (None, 0, Life::Transaction);
         Self { statement, parameters, result_formats, rest, depth, life }
     }
 
-    /// Whether it is no cursor, but a command on the session.
+    /// Whether it holds a utility statement rather than a query.
     pub fn is_utility(&self) -> bool {
         matches!(self.statement.body, Body::Utility(_))
     }
@@ -147,7 +147,7 @@ impl PgSession {
         Ok(())
     }
 
-    /// Forgets a portal, and gives up what it has not sent; whether it was there.
+    /// Drops a portal, stopping its query if it is running; returns whether it existed.
     pub(super) fn drop_portal(&mut self, name: &str) -> bool {
         let portal = self.portals.remove(name);
         if portal.as_ref().is_some_and(|portal| portal.is_running()) {
@@ -156,18 +156,17 @@ impl PgSession {
         portal.is_some()
     }
 
-    /// Forgets the portals that do not last, and gives up what one of them has not sent.
+    /// Drops the portals that end with the transaction.
     pub(super) fn drop_portals(&mut self) {
         self.keep_portals(|portal| portal.life == Life::Session);
     }
 
-    /// Forgets the portals that came within a savepoint, counted from the outermost, which is 0; and one
-    /// that runs.
+    /// Drops the portals created since a savepoint (the outermost is 0), and any running portal.
     pub(super) fn drop_portals_since(&mut self, savepoint: usize) {
         self.keep_portals(|portal| portal.depth <= savepoint && !portal.is_running());
     }
 
-    /// Forgets those that are not to be kept.
+    /// Drops the portals for which `is_kept` is false, stopping a running query among them.
     pub(super) fn keep_portals(&mut self, is_kept: impl Fn(&Portal) -> bool) {
         if self.portals.values().any(|portal| portal.is_running() && !is_kept(portal)) {
             self.tell(Request::Stop);
@@ -175,14 +174,14 @@ impl PgSession {
         self.portals.retain(|portal| is_kept(portal));
     }
 
-    /// The transaction has committed, or there was none.
+    /// Makes WITH HOLD cursors last for the session, once their transaction has committed.
     pub(super) fn keep_cursors(&mut self) {
         for portal in self.portals.values_mut().filter(|it| it.life == Life::SessionOnceCommitted) {
             (portal.life, portal.depth) = (Life::Session, 0);
         }
     }
 
-    /// What the rows take that are kept for portals, in bytes.
+    /// The size of all rows buffered for portals, in bytes.
     pub fn kept_bytes(&self) -> usize {
         self.portals.values().filter_map(|portal| portal.rest.as_ref()).map(|rest| rest.bytes).sum()
     }

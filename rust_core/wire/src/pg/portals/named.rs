@@ -1,7 +1,8 @@
-//! Statements or portals by their names, of which the empty one is asked for nearly always.
+//! A map of statements or portals by name, optimised for the unnamed one.
 //!
-//! It has a place of its own, so that it is never compared. An empty `String` points at no memory, and a
-//! `memcmp` with masked loads (glibc's for AVX-512) takes a hundred nanoseconds over such an address.
+//! Nearly all look-ups are for the empty name, so it has its own field and is never compared. An
+//! empty `String` has a dangling pointer, on which a `memcmp` with masked loads (glibc's for
+//! AVX-512) takes a hundred nanoseconds.
 
 use phantom_base::Map;
 

@@ -1,4 +1,4 @@
-//! PREPARE and EXECUTE: the statements of Parse, said in SQL.
+//! PREPARE and EXECUTE: the SQL interface to prepared statements.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
@@ -21,24 +21,25 @@ impl PgSession {
         self.ask(request, Activity::Naming { name: name.to_owned(), after });
     }
 
-    /// The statement of a PREPARE was bound, or could not be.
+    /// Handles the outcome of binding the statement of a PREPARE.
     pub(in crate::pg) fn prepare_outcome(&mut self, name: String, after: After, outcome: Outcome) {
         match outcome {
             Outcome::Prepared(prepared, catalog_version) => {
                 self.statements.insert(name, Statement { prepared, catalog_version });
                 self.command_done("PREPARE".into(), after);
             }
-            // Places in it are none of the client's text.
+            // The error's position does not refer to the client's text.
             Outcome::Failed(error) => self.fail(&error.with_position(0), &after),
             outcome => panic!("PREPARE was answered with {outcome:?}"),
         }
     }
 
-    /// What an EXECUTE runs, and its values; any other statement is itself.
+    /// Resolves an EXECUTE to its prepared statement and values. Other statements are returned as
+    /// they are.
     ///
     /// # Errors
-    /// `26000` for a statement that there is not, `42601` for another number of values than it has, and
-    /// those of values that are not of their types.
+    /// `26000` for an unknown statement, `42601` for a wrong number of values, and the input errors
+    /// of the values' types.
     pub(in crate::pg) fn executed(
         &self,
         statement: &Arc<Prepared>,
@@ -67,7 +68,8 @@ impl PgSession {
         Ok((statement, Some(values)))
     }
 
-    /// The statement whose rows another one returns: that of an EXECUTE, and of a FETCH's cursor.
+    /// The statement that defines the result columns: the target of an EXECUTE or FETCH, or else
+    /// `statement`.
     pub(in crate::pg) fn described(&self, statement: &Arc<Prepared>) -> Arc<Prepared> {
         let of = match &statement.body {
             Body::Utility(Utility::Execute { name, .. }) => self.statement(name).ok(),

@@ -1,8 +1,8 @@
-//! How a client becomes the role that it wants to be: what is known of that is asked for, and its password
-//! where nothing else proves it.
+//! Authentication: looks up the role, and runs SCRAM if the connection does not already prove it.
 //!
-//! - That a role does not exist, or may not log in, only those hear who could be it.
-//! - A password that is wrong is told at the end of the exchange, and in the same words whatever was wrong.
+//! - Only an authenticated client learns that a role does not exist or may not log in.
+//! - A failed password check is reported at the end of the exchange, with the same message whatever
+//!   the cause.
 
 use phantom_base::{Result, sqlstate};
 
@@ -13,18 +13,18 @@ use crate::pg::message::{Login, Outcome, Request};
 use crate::pg::session::PgSession;
 use crate::scram::{Challenge, Exchange};
 
-/// What the numbers in `AuthenticationSASL` and its like say.
+/// The subtype codes of the SASL authentication messages.
 const ASKED: u32 = 10;
 const CONTINUED: u32 = 11;
 const PROVED: u32 = 12;
 
-/// A client that has said whom it wants to be.
+/// A client that has sent its startup packet, and is being authenticated.
 #[derive(Debug)]
 pub struct Entering {
     pub role: String,
     pub minor: u16,
     pub parameters: Vec<(String, String)>,
-    /// What is known of the role, and how far the proof is, if one is asked for.
+    /// The role's login information and the SCRAM state, if a password is required.
     asked: Option<(Login, Proof)>,
 }
 
@@ -44,7 +44,7 @@ impl Entering {
         Self { role, minor, parameters, asked: None }
     }
 
-    /// The name of the database that the client wants; that of its role if it says none.
+    /// The requested database, which defaults to the role's name.
     pub fn database(&self) -> &str {
         let said = find(&self.parameters, "database").filter(|name| !name.is_empty());
         cut(said.unwrap_or(&self.role))
@@ -52,7 +52,7 @@ impl Entering {
 }
 
 impl PgSession {
-    /// Asks what is known of a role.
+    /// Requests the role's login information from the driver.
     pub(super) fn find_role(&mut self, entering: Entering) {
         let by_password = matches!(self.admission, Admission::Password(_));
         let (role, database) = (entering.role.clone(), entering.database().to_owned());
@@ -62,7 +62,7 @@ impl PgSession {
         self.ask(request, Activity::Entering);
     }
 
-    /// Goes on with what is known of the role.
+    /// Continues the login with the result of the role look-up.
     pub(in crate::pg) fn login_outcome(&mut self, outcome: Outcome) {
         let result = match outcome {
             Outcome::Login(login) => self.found(*login),
@@ -91,10 +91,10 @@ impl PgSession {
         Ok(())
     }
 
-    /// Takes the client's next answer.
+    /// Handles the client's next SASL response.
     ///
     /// # Errors
-    /// `28P01` for a wrong password, `08P01` for what is no answer; both end the session.
+    /// `28P01` for a wrong password, `08P01` for a malformed response. Both end the session.
     pub(in crate::pg) fn hear_response(&mut self, response: &[u8]) -> Result<()> {
         let mut entering = self.entering.take().expect("it is asked for its password");
         let (login, proof) = entering.asked.take().expect("it is asked for its password");
@@ -129,7 +129,7 @@ impl PgSession {
         Ok(())
     }
 
-    /// Says something of the exchange, which the client waits for.
+    /// Sends an authentication message at once, because the client waits for it.
     fn say(&mut self, what: u32, data: &[u8]) {
         codec::write_message(&mut self.out, b'R', |out| {
             out.extend_from_slice(&what.to_be_bytes());

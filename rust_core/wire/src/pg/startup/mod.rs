@@ -1,8 +1,7 @@
-//! The beginning of a session: encryption declined, parameters checked, settings told.
+//! Session startup: declines encryption, validates parameters and reports settings.
 //!
-//! Whoever owns the connection encrypts it, before a byte comes here, and says whom the client may be
-//! (`Admission`): anyone, where it is trusted; the role that it has proved to be; or one whose password it
-//! knows, which `login` finds out. There is one database.
+//! The connection's owner handles TLS before bytes arrive here, and supplies an `Admission`: the
+//! client is trusted, has proved a role by certificate, or must prove a password (see `login`).
 
 mod login;
 
@@ -17,17 +16,17 @@ pub(super) use login::Entering;
 /// The longest name, in bytes, as PostgreSQL has it.
 const NAME_BYTES_MAX: usize = 63;
 
-/// Whom a client may be, as far as its connection tells.
+/// How a client must authenticate, as determined by its connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// It is trusted.
+    /// The client is trusted, and may use any role.
     Anyone,
-    /// It has proved to be this role.
+    /// The client has proved this role with a certificate.
     Role(String),
-    /// A role whose password it knows. With it comes a hash of the certificate that it was shown, if that
-    /// has one.
+    /// The client must prove a password. Holds the server certificate's hash for channel binding,
+    /// if any.
     Password(Option<Vec<u8>>),
-    /// It begins no session, and is told why. It may still cancel what it knows the secret of.
+    /// The client is refused with this error, but may still send a cancel request.
     Nobody(Error),
 }
 
@@ -73,7 +72,7 @@ impl PgSession {
         Ok(())
     }
 
-    /// Begins the session of a client that may be the role that it wants to be.
+    /// Starts the session of an authenticated client.
     fn enter(&mut self, entering: Entering, login: Login) -> Result<()> {
         if let Some(why) = login.refusal {
             return Err(make_fatal(why));
@@ -93,7 +92,7 @@ impl PgSession {
         self.settings.enter_database(&name, database);
         self.role = role;
         for (name, value) in &login.settings {
-            // What it was given once may be none any more: that keeps nobody out.
+            // A stored setting may have become invalid, which must not block the login.
             let _ = self.settings.set_at_startup(name, value);
         }
         let mut unknown_options = Vec::new();
@@ -194,7 +193,7 @@ fn find<'p>(parameters: &'p [(String, String)], name: &str) -> Option<&'p str> {
     parameters.iter().rev().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
 }
 
-/// As much of a name as names have.
+/// Truncates a name to `NAME_BYTES_MAX`.
 fn cut(name: &str) -> &str {
     let mut end = name.len().min(NAME_BYTES_MAX);
     while !name.is_char_boundary(end) {

@@ -1,7 +1,7 @@
-//! ON COMMIT of temporary tables: what a transaction does with them before it commits.
+//! ON COMMIT actions of temporary tables, which run just before the commit.
 //!
-//! Which tables have it their session alone knows, by their numbers: they may get other names, and go with a
-//! savepoint. So nothing is kept of it in the catalog, and who has no such table pays for none.
+//! Only the session tracks these tables, by OID, because they can be renamed or rolled back with a
+//! savepoint. The catalog stores nothing, and sessions without such tables pay nothing.
 
 use phantom_sql::schema::{CreateTable, OnCommit, SchemaChange, Step, TableName};
 use phantom_sql::statement::{Body, Prepared};
@@ -15,7 +15,7 @@ use super::super::session::PgSession;
 #[derive(Debug, Default)]
 pub struct Clearing {
     tables: Vec<Cleared>,
-    /// One that is being made, and has no number yet.
+    /// A table that is being created, and has no OID yet.
     new: Option<(TableName, OnCommit)>,
 }
 
@@ -28,8 +28,7 @@ struct Cleared {
 }
 
 impl PgSession {
-    /// Takes note of a statement that is about to run; whether something is to follow it before its transaction
-    /// commits.
+    /// Records a statement that is about to run; returns whether it needs an ON COMMIT action.
     pub(in crate::pg) fn note_clearing(&mut self, statement: &Prepared) -> bool {
         self.number_cleared();
         match &statement.body {
@@ -55,7 +54,7 @@ impl PgSession {
         }
     }
 
-    /// The statement that was to make a table is through: if that is there, it has a number.
+    /// Records the OID of a newly created table, if the creation succeeded.
     fn number_cleared(&mut self) {
         let Some(((schema, name), action)) = self.clearing.new.take() else { return };
         if let Some(oid) = self.settings.format().names.oid(&schema, &name) {
@@ -63,13 +62,13 @@ impl PgSession {
         }
     }
 
-    /// Has the driver commit, after what the transaction owes and what is to happen with temporary tables; `tag`
-    /// is told then, if there is one.
+    /// Runs deferred checks and ON COMMIT actions, then commits, and sends `tag` unless it is
+    /// empty.
     pub(in crate::pg) fn commit(&mut self, tag: String, after: After) {
         self.number_cleared();
         let settling = self.settling();
         let names = &self.settings.format().names;
-        // Those that refer to others were made after them.
+        // Newest first, because a referencing table is created after its parent.
         let due = self.clearing.tables.iter().rev().filter(|table| table.is_due);
         let steps = due.filter_map(|table| {
             let (schema, name) = names.whole_name(table.oid)?;
@@ -88,7 +87,7 @@ impl PgSession {
         }
     }
 
-    /// All is as it is to be: the transaction commits, or has failed.
+    /// Commits if the pre-commit steps succeeded, and rolls back otherwise.
     pub(in crate::pg) fn clearing_outcome(&mut self, tag: String, after: After, outcome: Outcome) {
         match outcome {
             Outcome::Done { .. } => {
@@ -101,13 +100,13 @@ impl PgSession {
         }
     }
 
-    /// The transaction has committed: tables that are not there now have gone for good.
+    /// After a commit, forgets the tables that no longer exist.
     pub(in crate::pg) fn forget_cleared(&mut self) {
         let names = &self.settings.format().names;
         self.clearing.tables.retain(|table| names.whole_name(table.oid).is_some());
     }
 
-    /// The transaction is over, however it has ended.
+    /// Resets the per-transaction ON COMMIT state, after a commit or a rollback.
     pub(in crate::pg) fn end_clearing(&mut self) {
         self.clearing.new = None;
         self.clearing.tables.iter_mut().for_each(|table| table.is_due = false);

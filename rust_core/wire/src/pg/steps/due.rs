@@ -1,7 +1,7 @@
-//! Foreign keys that are looked at when a transaction commits, and SET CONSTRAINTS, which says so.
+//! Deferred foreign keys, which are checked at commit, and SET CONSTRAINTS.
 //!
-//! Kept is which of them the transaction may owe, and not what it has written: that its driver has. None is forgotten
-//! before the end, for a savepoint may bring back what had none of it to owe.
+//! The session records only which keys may need a check; the driver holds the writes. Keys stay
+//! recorded until commit, because ROLLBACK TO can make them pending again.
 
 use phantom_sql::catalog::ForeignKey;
 use phantom_sql::foreign_keys::due;
@@ -11,7 +11,7 @@ use phantom_sql::statement::{Body, Prepared, Utility};
 use super::super::session::PgSession;
 
 impl PgSession {
-    /// Takes note of a statement of a transaction that is about to run, and leaves foreign keys to the commit.
+    /// Records the deferred foreign keys that a statement may violate, for checking at commit.
     pub(in crate::pg) fn note_due(&mut self, statement: &Prepared) {
         let Body::Query(planned) = &statement.body else { return };
         if !planned.query.is_write() {
@@ -26,7 +26,7 @@ impl PgSession {
         self.transaction.owed.extend(keys.filter(is_owed).map(|key| key.oid));
     }
 
-    /// What is run behind a utility, as a part of it.
+    /// The steps that follow a utility statement, as part of it.
     pub(in crate::pg) fn steps_of(&self, utility: &Utility) -> Vec<Step> {
         let step = match utility {
             Utility::Vacuum { steps, .. } => return steps.clone(),
@@ -40,7 +40,7 @@ impl PgSession {
         step.into_iter().chain(self.discarding(utility)).collect()
     }
 
-    /// What looks at all that the transaction owes, before it commits. From then on it owes nothing more.
+    /// Returns the step that checks all deferred foreign keys before commit, and stops deferring.
     pub(super) fn settling(&mut self) -> Option<Step> {
         let owed = std::mem::take(&mut self.transaction.owed);
         self.settings.set_constraints(None, false);

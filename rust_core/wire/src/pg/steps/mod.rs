@@ -1,8 +1,8 @@
-//! Statements that run behind a schema change as a part of it: they see what it has made, and their
-//! client hears of one end.
+//! Steps: internal statements that run after a schema change, as part of it.
 //!
-//! The change has failed if one of them does, or returns a row that is against it. A commit has steps too:
-//! foreign keys that were left to it (`due`), then what becomes of temporary tables (`clearing`).
+//! Steps see the change's effects, and the client gets a single result. The change fails if a step
+//! fails or returns a violating row. A commit has steps too: deferred foreign keys (`due`), then ON
+//! COMMIT actions (`clearing`).
 
 mod call;
 mod clearing;
@@ -20,11 +20,11 @@ use super::session::PgSession;
 use super::transaction::Block;
 pub(super) use clearing::Clearing;
 
-/// What is left of a schema change.
+/// The remaining steps of a schema change.
 #[derive(Debug)]
 pub(super) struct Steps {
     left: VecDeque<Step>,
-    /// What waits for the end of the whole, once the change itself is through.
+    /// The activity to resume after the last step.
     of: Activity,
     notices: Vec<Error>,
     /// Whether the change is a call of a function, whose result is one void value.
@@ -34,7 +34,7 @@ pub(super) struct Steps {
 }
 
 impl Steps {
-    /// What is told of a step that has failed: of a key that is taken, in the words of the change.
+    /// The error for a failed step. A duplicate key is reworded in terms of the schema change.
     fn failure(&self, error: &Error) -> Error {
         let refusal = self.left.front().and_then(|step| step.refusal.as_ref());
         match refusal.filter(|refusal| refusal.sqlstate == error.sqlstate) {
@@ -54,7 +54,7 @@ impl PgSession {
         self.steps.as_ref().is_some_and(|steps| steps.reads_newest)
     }
 
-    /// Runs statements one after the other, and goes on with what waits for them.
+    /// Runs steps in order, then resumes the activity `of`.
     pub(super) fn run_steps(&mut self, steps: &[Step], of: Activity) {
         let left = steps.iter().cloned().collect();
         let steps = Steps {
@@ -68,10 +68,10 @@ impl PgSession {
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, of);
     }
 
-    /// Takes note of what follows a statement that is about to run; whether something does.
+    /// Records the steps of a statement that is about to run; returns whether more work follows it.
     pub(super) fn note_steps(&mut self, statement: &Prepared) -> bool {
         if self.steps.is_some() {
-            // It is one itself. What is found out about one table holds whatever becomes of others.
+            // The statement is itself a step. ANALYZE commits each table on its own.
             return !statement.is_analysis();
         }
         let Body::Schema(change) = &statement.body else { return false };
@@ -85,7 +85,8 @@ impl PgSession {
         has_some
     }
 
-    /// Who waits for an outcome, and which; nobody if a step has to end first.
+    /// Advances the steps. Returns the activity to resume and its outcome, or `None` while a step
+    /// runs.
     pub(super) fn after_steps(
         &mut self,
         activity: Activity,
