@@ -1,7 +1,7 @@
-//! The Python binding: converts, calls one function, converts back. It decides nothing.
+//! The Python binding: converts arguments, calls one function, and converts the result.
 //!
-//! What may block (open, form, stop) lets go of the GIL; everything else answers at once and keeps it.
-//! The threads of a node never attach to the interpreter.
+//! Calls that may block (open, form, stop) release the GIL; all others return at once and keep it.
+//! A node's threads never attach to the interpreter.
 
 mod node;
 mod reactor;
@@ -18,7 +18,7 @@ pyo3::create_exception!(
     "An answer of the core: (SQLSTATE, message)."
 );
 
-/// What the wheel refuses to be built with: classic bugs that a test build brings back.
+/// Mutants reintroduce known bugs for tests, so a wheel must never contain them.
 #[cfg(all(feature = "mutants", not(debug_assertions)))]
 compile_error!("a wheel is never built with mutants");
 
@@ -45,7 +45,7 @@ fn check_setting(name: &str, value: &str) -> PyResult<()> {
     Settings::new("").set(name, Some(value)).map_err(|error| raise(&error))
 }
 
-/// An answer of the core as a Python exception: (SQLSTATE, message).
+/// Converts an error of the core to a Python exception: (SQLSTATE, message).
 fn raise(error: &phantom_base::Error) -> PyErr {
     CoreError::new_err((error.sqlstate.as_str().to_owned(), error.message.clone()))
 }

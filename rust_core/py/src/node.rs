@@ -1,4 +1,5 @@
-//! `NodeCore`: directories, and a node until a reactor has it.
+//! `NodeCore`: initialises data directories, and holds an open node until a
+//! reactor takes it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use pyo3::prelude::*;
 
 use crate::{CoreError, raise};
 
-/// One node: opened here, and a reactor's from then on.
+/// An open node, which is held here until a reactor takes it.
 #[pyclass(frozen, module = "phantomdb._core")]
 pub struct NodeCore {
     /// `None` once a reactor has it.
@@ -43,7 +44,7 @@ fn replication_error(error: &replication::Error) -> PyErr {
 }
 
 impl NodeCore {
-    /// Gives the core to a reactor, and what it runs on.
+    /// Takes the core and its runtime, to hand them to a reactor.
     pub fn take(&self) -> PyResult<(core::NodeCore, Arc<Runtime>)> {
         let core = self.core.lock().take();
         let core = core.ok_or_else(|| CoreError::new_err(("55000", "a reactor has this node")))?;

@@ -1,6 +1,6 @@
-//! `Reactor`: the thread of a node's sockets, its events and verbs.
+//! `Reactor`: the Python handle of a node's network thread, with its events and commands.
 //!
-//! A verb is posted and nothing is waited for; an event is a tuple that begins with its kind.
+//! Commands are posted without waiting. An event is a tuple whose first item is its kind.
 
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::node::NodeCore;
 use crate::security::Security;
 use crate::{CoreError, raise};
 
-/// What a process ends with whose disk has failed, and one whose data is damaged.
+/// The exit codes for a failed disk and for corrupted data.
 const DISK_FAILED: i32 = 7;
 const DAMAGED: i32 = 6;
 
@@ -151,7 +151,7 @@ impl Reactor {
         self.0.take_events(limit).into_iter().map(|event| tuple_of(py, event)).collect()
     }
 
-    /// Raises what has ended the thread.
+    /// Raises the error that ended the thread, if any.
     fn check(&self) -> PyResult<()> {
         match self.0.end() {
             Some(Err(error)) => Err(raise(&error)),
@@ -187,7 +187,7 @@ impl Reactor {
         Ok(self.view()?.hlc.0)
     }
 
-    // What the control plane wants of the core.
+    // Commands for the core.
 
     fn resume(&self, session: u64, event: u64, outcome: Vec<u8>) {
         self.say(Verb::Resume(session, event, outcome));
@@ -253,7 +253,7 @@ impl Reactor {
         self.say(Verb::Control(NodeId(peer), message));
     }
 
-    // .. of connections between nodes.
+    // Commands for connections between nodes.
 
     fn dial(&self, token: u64, to: String, message: Vec<u8>) {
         self.say(Verb::Dial { token, to, message });
@@ -285,7 +285,7 @@ impl Reactor {
         self.say(Verb::FinishLinks);
     }
 
-    // .. and of doors.
+    // Commands for listeners and admin connections.
 
     fn respond(&self, conn: u64, status: u16, headers: Vec<(String, String)>, body: Vec<u8>) {
         self.say(Verb::Respond(ConnId::of(conn), Response { status, headers, body }));

@@ -1,4 +1,4 @@
-//! `Security`: what is asked of connections, and what they are encrypted with.
+//! `Security`: the authentication policy and TLS certificates of a node.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use pyo3::prelude::*;
 
 use crate::raise;
 
-/// What is asked of connections.
+/// The encryption and authentication policy for connections.
 #[pyclass(frozen, module = "phantomdb._core")]
 pub struct Security(pub doors::Security);
 
