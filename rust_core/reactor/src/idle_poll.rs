@@ -1,30 +1,31 @@
-//! Whether the reactor looks on for the next word before it sleeps.
+//! Decides whether the reactor busy-polls briefly before it sleeps.
 //!
-//! A client that waits for each answer asks again some microseconds after it. To wake a thread takes
-//! longer than that, above all on a virtual machine, whose host has halted the processor. So after an
-//! answer the reactor polls on for a moment, as long as questions come that soon: the first one that
-//! comes later costs that moment, the next ones nothing. Other waits are for disks and nodes, and too long.
+//! A synchronous client sends its next request microseconds after a response. Waking a thread takes
+//! longer, especially on a virtual machine whose host has halted the processor. So the reactor
+//! keeps polling after a response, as long as requests arrive that quickly. The first late request
+//! wastes one polling period, and later ones nothing. Waits for disks and peers are too long for
+//! polling.
 //!
-//! KVM's `halt_poll_ns` and Seastar's `--idle-poll-time-us` rest on the same thought.
+//! KVM's `halt_poll_ns` and Seastar's `--idle-poll-time-us` use the same idea.
 
 use phantom_base::Nanos;
 
-/// Remembers how soon the last question came.
+/// Remembers whether the last request arrived within the polling period.
 #[derive(Debug, Default)]
 pub struct IdlePoll {
     pays: bool,
 }
 
 impl IdlePoll {
-    /// The moment.
+    /// The length of the polling period.
     pub const AT_MOST_NS: Nanos = 50_000;
 
-    /// Whether to look on.
+    /// Whether polling is likely to pay off.
     pub fn pays(&self) -> bool {
         self.pays
     }
 
-    /// A word came so long after an answer, whether somebody looked on or slept.
+    /// Records the delay from a response to the next event, whether the thread polled or slept.
     pub fn heard_after(&mut self, ns: Nanos) {
         self.pays = ns < Self::AT_MOST_NS;
     }

@@ -1,23 +1,23 @@
-//! The reactor: the one thread of a node that touches a socket, and the only caller of
-//! `NodeCore::poll`.
+//! The reactor: the thread that owns a node's sockets, and the only caller of `NodeCore::poll`.
 //!
-//! Bytes of clients and peers go from their sockets into the core and back without meeting Python.
-//! What is to be decided leaves as an `Event` and comes back as a `Verb`: a control plane that is slow
-//! costs decisions, never a heartbeat or a statement that needs none.
+//! Client and peer traffic flows between sockets and the core without entering Python. A decision
+//! goes to the control plane as an `Event` and returns as a command (`Verb`). A slow control plane
+//! therefore delays decisions, but never a heartbeat or a statement that needs none.
 //!
 //! ```text
-//! doors      connections, links, back-pressure, the order of a turn; knows no socket
-//! filter     what stands between the wire and plain bytes: nothing, or TLS
-//! net        what the doors need of a network: the machine's, or one in a simulation
-//! thread     the loop around both, and the queues to and from the control plane
-//! traffic    what the control plane is told, and what it says
-//! idle_poll  whether the thread looks on before it sleeps
-//! waiting    what it has not taken yet, and what is done without it
-//! view       what can be seen of a node without asking
-//! slots      numbers of connections
+//! doors      connections, links, back-pressure, the order of a turn; no real sockets
+//! filter     the layer between wire bytes and plaintext: nothing, or TLS
+//! net        the network interface, real or simulated
+//! thread     the event loop, and the queues to and from the control plane
+//! traffic    events for the control plane, and its commands
+//! idle_poll  busy-polling before sleep
+//! waiting    the event queue, and fallbacks for an unresponsive control plane
+//! view       snapshots of the node's status
+//! slots      connection IDs
 //! ```
 //!
-//! It must never know: SQL, groups, rows, CBOR; where a query runs; who may be a peer.
+//! This crate must not know about SQL, groups, rows or CBOR, where a query runs, or which nodes may
+//! be peers.
 
 pub mod doors;
 pub mod filter;

@@ -1,6 +1,6 @@
-//! Values by a number that is never used again: a place, and how often it has been taken.
+//! A generational slab: an ID is a slot index plus a generation, so IDs are never reused.
 
-/// A connection of one node, for ever: its place is taken again, its generation is not.
+/// A connection ID that is never reused: a slot is, but with a new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId {
     slot: u32,
@@ -8,12 +8,12 @@ pub struct ConnId {
 }
 
 impl ConnId {
-    /// The place among those that are taken at the same time.
+    /// The slot index, which is unique among open connections.
     pub fn slot(self) -> usize {
         self.slot as usize
     }
 
-    /// One number for both, as the control plane knows it.
+    /// The slot and generation packed into one number, for the control plane.
     pub fn number(self) -> u64 {
         u64::from(self.generation) << 32 | u64::from(self.slot)
     }
@@ -36,8 +36,8 @@ struct Place<T> {
     value: Option<T>,
 }
 
-/// Values by connection. Whoever owns the sockets gives the numbers (`take`); others keep what they
-/// know of a connection under the same number (`put`).
+/// A map keyed by `ConnId`. The owner of the sockets allocates IDs (`take`), and other maps store
+/// their state under the same IDs (`put`).
 #[derive(Debug)]
 pub struct Slots<T> {
     places: Vec<Place<T>>,
@@ -62,7 +62,7 @@ impl<T> Slots<T> {
         self.len == 0
     }
 
-    /// The number that `take` gives next.
+    /// The ID that `take` will allocate next.
     pub fn next(&self) -> ConnId {
         let slot = self.free.last().copied();
         let slot = slot.unwrap_or_else(|| {
@@ -72,7 +72,7 @@ impl<T> Slots<T> {
         ConnId { slot, generation }
     }
 
-    /// Keeps a value under a new number.
+    /// Stores a value under a new ID.
     pub fn take(&mut self, value: T) -> ConnId {
         let id = self.next();
         if self.free.pop().is_none() {
@@ -82,7 +82,7 @@ impl<T> Slots<T> {
         id
     }
 
-    /// Keeps a value under a number that another gave.
+    /// Stores a value under an ID that another map allocated.
     pub fn put(&mut self, id: ConnId, value: T) {
         while self.places.len() <= id.slot() {
             self.places.push(Place { generation: 0, value: None });
@@ -93,26 +93,26 @@ impl<T> Slots<T> {
         self.len += 1;
     }
 
-    /// The value of a connection that is there.
+    /// The value of an open connection.
     pub fn get(&self, id: ConnId) -> Option<&T> {
         let place = self.places.get(id.slot())?;
         if place.generation == id.generation { place.value.as_ref() } else { None }
     }
 
-    /// The value of a connection that is there, to be changed.
+    /// The mutable value of an open connection.
     pub fn get_mut(&mut self, id: ConnId) -> Option<&mut T> {
         let place = self.places.get_mut(id.slot())?;
         if place.generation == id.generation { place.value.as_mut() } else { None }
     }
 
-    /// Which connection has a place now.
+    /// The connection that currently occupies a slot.
     pub fn at(&self, slot: usize) -> Option<ConnId> {
         let place = self.places.get(slot)?;
         place.value.as_ref()?;
         Some(ConnId { slot: u32::try_from(slot).ok()?, generation: place.generation })
     }
 
-    /// Takes a value out; a place that `take` gave may be taken again.
+    /// Removes a value stored with `put`. Unlike `free`, this does not offer the slot to `take`.
     pub fn remove(&mut self, id: ConnId) -> Option<T> {
         let place = self.places.get_mut(id.slot())?;
         if place.generation != id.generation {
@@ -123,14 +123,14 @@ impl<T> Slots<T> {
         Some(value)
     }
 
-    /// Takes a value out, and its place may be taken again.
+    /// Removes a value, and lets `take` reuse its slot.
     pub fn free(&mut self, id: ConnId) -> Option<T> {
         let value = self.remove(id)?;
         self.free.push(id.slot);
         Some(value)
     }
 
-    /// All connections, by place.
+    /// All connection IDs, in slot order.
     pub fn ids(&self) -> Vec<ConnId> {
         (0..self.places.len()).filter_map(|slot| self.at(slot)).collect()
     }

@@ -1,10 +1,10 @@
-//! The reactor's thread: the loop around doors and sockets, and the queues to and from the control
-//! plane.
+//! The reactor thread: the event loop, and the queues to and from the control plane.
 //!
-//! It sleeps in one place, for the network, the workers' bell, verbs or the next timer. The control
-//! plane posts verbs and takes events; neither side waits for the other, and no lock is held while
-//! anything is done. The thread ends when it is told to or when the node cannot go on; it closes every
-//! connection then and lets the core go. An end that nobody hears of ends the process.
+//! The thread sleeps in one place, until a network event, a worker's wake-up, a command or a timer.
+//! The control plane posts commands and takes events. Neither side waits for the other, and no lock
+//! is held during work. The thread exits on request or on a fatal error, closing all connections
+//! and releasing the core. If the control plane does not notice a fatal error in time, the process
+//! exits.
 
 use std::io;
 use std::os::fd::{BorrowedFd, OwnedFd};
@@ -25,35 +25,35 @@ use crate::traffic::{Event, Verb};
 use crate::view::{Counters, Pace, View, Window};
 use crate::waiting::{Unanswered, Waiting};
 
-/// A turn of so long is told: others wait for it.
+/// A turn that takes this long is reported, because it delays all connections.
 const SLOW_TURN_NS: Nanos = 50_000_000;
-/// How long the control plane may take to hear that the node has ended.
+/// How long the control plane has to notice a fatal error before the process exits.
 const HEAR_OF_THE_END: Duration = Duration::from_secs(1);
 
-/// A listening socket, and who comes in there.
+/// A listening socket and its protocol.
 pub struct Listening {
     /// Bound and listening.
     pub socket: OwnedFd,
-    /// Who comes in.
+    /// The protocol that it serves.
     pub kind: Kind,
 }
 
-/// What goes in between two turns.
+/// Input from the control plane, which is taken between turns.
 #[derive(Default)]
 struct Inbox {
     verbs: Vec<Verb>,
     core: Option<(NodeCore, Arc<Runtime>)>,
     security: Option<Security>,
-    /// How long the last sync may take.
+    /// A request to stop, with the timeout for the final sync.
     stop: Option<Duration>,
 }
 
 struct Shared {
     inbox: Mutex<Inbox>,
-    /// Rung for the reactor.
+    /// Wakes the reactor.
     bell: Bell,
     events: Mutex<Waiting>,
-    /// Rung for the control plane.
+    /// Wakes the control plane.
     news: Bell,
     window: Window,
     end: Mutex<End>,
@@ -67,23 +67,23 @@ struct End {
     is_heard_of: bool,
 }
 
-/// What a reactor works with.
+/// The reactor's dependencies, which tests can replace.
 pub struct World {
-    /// The time of its timers.
+    /// The clock for timers.
     pub clock: Arc<dyn Clock>,
-    /// How long what waits that the control plane leaves waiting.
+    /// Jitter for elections that start without the control plane.
     pub random: Box<dyn Random>,
-    /// Ends the process, for an error that the control plane does not hear of.
+    /// Exits the process after a fatal error that the control plane has not noticed.
     pub end_process: fn(&Error),
 }
 
-/// The control plane's end of a reactor.
+/// The control plane's handle to a reactor.
 pub struct Reactor {
     shared: Arc<Shared>,
 }
 
 impl Reactor {
-    /// Makes the thread, which serves peers at once and clients when it is told to.
+    /// Spawns the thread. It serves peers at once, and clients after `Verb::OpenClients`.
     ///
     /// # Errors
     /// If the process may open no more descriptors, or a socket does not listen.
@@ -127,19 +127,19 @@ impl Reactor {
         Ok(Self { shared })
     }
 
-    /// Gives the reactor the core that `runtime` works for. It can be seen from now on.
+    /// Hands the reactor the core and its worker runtime. `view` returns a snapshot from now on.
     pub fn attach(&self, mut core: NodeCore, runtime: Arc<Runtime>) {
         let none = Turns::default().counters((0, 0, 0), Endings::default());
         self.shared.window.show(View::of(&mut core, none));
         self.put(|inbox| inbox.core = Some((core, runtime)));
     }
 
-    /// Says what is asked of connections from now on.
+    /// Sets the security policy for new connections.
     pub fn secure(&self, security: Security) {
         self.put(|inbox| inbox.security = Some(security));
     }
 
-    /// Says what is wanted, in this order.
+    /// Posts commands, which are executed in order.
     pub fn post(&self, verbs: Vec<Verb>) {
         self.put(|inbox| inbox.verbs.extend(verbs));
     }
@@ -171,12 +171,12 @@ impl Reactor {
         taken
     }
 
-    /// The node as it was a moment ago; `None` before it has a core.
+    /// The latest status snapshot; `None` until a core is attached.
     pub fn view(&self) -> Option<Arc<View>> {
         self.shared.window.look()
     }
 
-    /// Whether the thread has ended, and why if it was not told to. Whoever has asked knows it.
+    /// The thread's result, if it has exited. Calling this acknowledges a fatal error.
     pub fn end(&self) -> Option<Result<(), Error>> {
         let mut end = self.shared.end.lock();
         if end.how.is_some() {
@@ -186,10 +186,11 @@ impl Reactor {
         end.how.clone()
     }
 
-    /// Closes every connection and the core, whose disk is waited for so long; waits for the end.
+    /// Closes all connections and the core, allowing `patience` for the final sync, and waits for
+    /// the thread.
     ///
     /// # Errors
-    /// `58030` if the last sync fails or does not end; what had ended the node before.
+    /// `58030` if the final sync fails or times out, or the error that had already ended the node.
     pub fn stop(&self, patience: Duration) -> Result<(), Error> {
         self.put(|inbox| inbox.stop = Some(patience));
         let mut end = self.shared.end.lock();
@@ -264,7 +265,7 @@ impl Thread {
         }
     }
 
-    /// Turns until it is told to stop; how long the last sync may take.
+    /// Runs turns until asked to stop; returns the timeout for the final sync.
     fn serve(&mut self) -> Result<Duration, Error> {
         let mut ready = Vec::new();
         let mut sleep_ns: Nanos = 0;
@@ -294,7 +295,7 @@ impl Thread {
         }
     }
 
-    /// Ends a turn: waits for the next word, of the network, a bell or the time.
+    /// Ends a turn, and waits for a network event, a waker or a timer.
     fn wait(&mut self, sleep_ns: Nanos, ready: &mut Vec<Ready>) -> Result<(), Error> {
         if !self.net.end_turn() || sleep_ns == 0 {
             return self.sleep(sleep_ns, ready);
@@ -307,14 +308,14 @@ impl Thread {
         Ok(())
     }
 
-    /// Looks for a word without sleeping, for the moment that this may take; whether one came.
+    /// Busy-polls for one polling period; returns whether an event came.
     fn look_on(&mut self, since: Nanos, ready: &mut Vec<Ready>) -> Result<bool, Error> {
         while self.world.clock.monotonic_ns() - since < IdlePoll::AT_MOST_NS {
             self.net.wait(Some(Duration::ZERO), ready).map_err(|error| broken(&error))?;
             if !ready.is_empty() || self.has_rung() {
                 return Ok(true);
             }
-            // The client may need this very processor to ask.
+            // The client may need this processor to send its request.
             std::thread::yield_now();
         }
         Ok(false)
@@ -325,7 +326,7 @@ impl Thread {
         self.shared.bell.has_rung() || self.runtime.as_ref().is_some_and(|it| it.has_rung())
     }
 
-    /// Sleeps until there is a word; not at all if a bell has rung.
+    /// Sleeps until the next event, unless a waker has already fired.
     fn sleep(&mut self, sleep_ns: Nanos, ready: &mut Vec<Ready>) -> Result<(), Error> {
         let lies = sleep_ns > 0 && self.lie_down();
         let at_most = if lies { sleep_ns } else { 0 };
@@ -345,7 +346,7 @@ impl Thread {
         std::mem::take(&mut self.shared.inbox.lock())
     }
 
-    /// Whether neither the control plane nor a worker has something.
+    /// Announces the sleep to both wakers; returns false if either has already fired.
     fn lie_down(&self) -> bool {
         if !self.shared.bell.lie_down() {
             return false;
@@ -357,8 +358,8 @@ impl Thread {
         lies
     }
 
-    /// Hands over what is for the control plane, which then sees a node at least as new. Whether
-    /// sessions were told that it does not answer.
+    /// Publishes a snapshot, then queues the events, so the snapshot is never older than they are.
+    /// Returns whether any session's request was refused.
     fn tell(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
         let mut events = self.doors.take_events();
         events.extend(slow);
@@ -380,7 +381,7 @@ impl Thread {
         told
     }
 
-    /// Shows the node as it is now, if there is one.
+    /// Publishes a status snapshot, if there is a core.
     fn show(&mut self, now: Nanos) {
         let counters = self.counters();
         let Some(core) = self.doors.look() else { return };
@@ -389,7 +390,7 @@ impl Thread {
         self.pace.shown(now, disk_waits);
     }
 
-    /// Counts a turn; what is to be told if it was slow.
+    /// Counts a turn, and returns an event if it was slow.
     fn count(&mut self, laps: Laps) -> Option<Event> {
         let ns = laps.total_ns();
         self.turns.count += 1;
@@ -404,7 +405,7 @@ impl Thread {
         self.turns.counters((connections, links, self.doors.invitations()), *self.doors.endings())
     }
 
-    /// Does what cannot wait any longer for a control plane that does not come.
+    /// Runs the overdue fallbacks for an unresponsive control plane.
     fn go_on_alone(&mut self, now: Nanos) {
         let (overdue, is_gone) = {
             let mut waiting = self.shared.events.lock();
@@ -421,7 +422,7 @@ impl Thread {
         {
             let groups: Vec<_> = core.replication().groups().collect();
             for group in groups {
-                // Where nobody else could lead, this node does.
+                // Without a transfer target, this node stays the leader.
                 let _ = core.replication().leave(group);
             }
         }
@@ -440,7 +441,7 @@ impl Thread {
         };
         let answer = control::encode_unanswered(&error);
         for (session, event) in unanswered {
-            // It decodes, and a session that has gone wants none.
+            // The answer always decodes, and a closed session needs none.
             let _ = core.resume_session(session, event, &answer);
         }
     }

@@ -1,7 +1,7 @@
-//! What the reactor tells the control plane, and what that says back.
+//! Events from the reactor to the control plane, and the commands that it sends back.
 //!
-//! Nothing waits for an answer: a verb that comes late finds its connection, session or token gone,
-//! and is nothing then. What could not be done comes back as an event.
+//! Both are asynchronous. A late command whose connection, session or token is gone is ignored.
+//! Failures are reported as events.
 
 use std::sync::Arc;
 
@@ -13,32 +13,31 @@ use phantom_wire::pg::Admission;
 
 use crate::net::{ConnId, ListenerId};
 
-/// A name of a link, drawn by who dialled it: both its streams say it.
+/// A link's random ID, chosen by the dialling node and sent on both streams.
 pub type LinkName = [u8; 16];
 
-/// Something for the control plane.
+/// An event for the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// What happened in the core, as CBOR.
+    /// An event of the core, as CBOR.
     Core(Vec<u8>),
     /// Groups without a leader, whose timers have run out.
     ElectionDue(Vec<GroupId>),
     /// A message of a peer's control plane.
     Control(NodeId, Vec<u8>),
-    /// The end of what has a token, a read, a write, a barrier: the token and CBOR.
+    /// The completion of a command with a token, such as a read, write or barrier: token and CBOR.
     Ended(u64, Vec<u8>),
-    /// A session wants something decided: which event of it, its kind, CBOR.
+    /// A session requests a decision: the session, its event number, the kind, and CBOR.
     Session(SessionId, u64, &'static str, Vec<u8>),
-    /// The first message of a connection at the peer door, and from where it comes. It is answered
-    /// by `Say` or `Adopt`.
+    /// The first message on an incoming peer connection. Answered by `Say` or `Adopt`.
     First {
-        /// Which connection.
+        /// The connection.
         conn: ConnId,
-        /// Its address, for people.
+        /// The remote address.
         from: String,
         /// The node that its certificate names; none where nothing is encrypted.
         certified: Option<String>,
-        /// Without its length.
+        /// The message, without its length prefix.
         message: Vec<u8>,
     },
     /// The answer to a `Dial`.
@@ -49,54 +48,53 @@ pub enum Event {
         conn: ConnId,
         /// The node that its certificate names; none where nothing is encrypted.
         certified: Option<String>,
-        /// Without its length.
+        /// The message, without its length prefix.
         message: Vec<u8>,
     },
-    /// A dial came to nothing, or its connection ended before it was adopted.
+    /// A dial failed, or its connection closed before it was adopted.
     DialFailed {
         /// The dial's token.
         token: u64,
-        /// For people.
+        /// A readable reason.
         why: String,
-        /// Somebody was there, and the two did not believe each other.
+        /// The peer was reachable, but the TLS handshake failed.
         is_refused: bool,
     },
-    /// A node did not believe another, and which end of the connection this is. Not told of each: see
-    /// `doors::distrust`.
+    /// A TLS handshake with another node failed. Rate-limited: see `doors::distrust`.
     Distrusted {
-        /// Where the other is, or was.
+        /// The other node's address.
         with: String,
         /// This node has dialled.
         dialled: bool,
-        /// For people.
+        /// A readable reason.
         why: String,
     },
-    /// A request at the admin door that is no health check. It is answered by `Respond`.
+    /// An admin request other than a health check. Answered by `Respond`.
     Http {
-        /// Which connection.
+        /// The connection.
         conn: ConnId,
         /// Its address.
         from: String,
-        /// Whom it may be, as far as the connection tells.
+        /// The authentication that the connection provides or requires.
         admission: Admission,
-        /// What it wants.
+        /// The request.
         request: Request,
     },
     /// A link is up; the core has been told.
     LinkUp(NodeId, LinkName),
-    /// A link is down, and why; or what was adopted for one has come to nothing.
+    /// A link went down, or failed before it was complete, with the reason.
     LinkDown(NodeId, LinkName, String),
-    /// A door has no room for more connections.
+    /// A listener has reached its connection limit.
     DoorFull(ListenerId),
-    /// A door could not take a connection just now.
+    /// A listener failed to accept a connection, with the reason.
     AcceptFailed(ListenerId, String),
-    /// Doors of clients are closed and no client is left.
+    /// The client listeners are closed, and the last client has gone.
     ClientsGone,
-    /// A turn took long: milliseconds, and which of its parts.
+    /// A turn was slow: its duration in milliseconds, and a breakdown by phase.
     SlowTurn(u64, String),
 }
 
-/// Another node, as its greeting says.
+/// A peer's identity, from its handshake message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// Its number.
@@ -107,7 +105,7 @@ pub struct Peer {
     pub features: u64,
 }
 
-/// Something that the control plane wants.
+/// A command from the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// Answers an event of a session.
@@ -120,7 +118,7 @@ pub enum Verb {
     Barrier(u64, GroupId),
     /// Runs a statement as the first role: a token, and its text.
     Run(u64, String),
-    /// Asks which schemas of temporary tables there are, and whose: a token.
+    /// Lists the temporary schemas and their owners: a token.
     TemporarySchemas(u64),
     /// Asks for the distributed and reference tables of all databases: a token.
     DistributedTables(u64),
@@ -134,53 +132,54 @@ pub enum Verb {
     BreakDeadlock(u64, GroupId, [u8; 16], u64),
     /// Begins elections.
     Campaign(Vec<GroupId>),
-    /// Hands a leadership over: a token, the group, and to whom; `NONE` is anybody. Its end tells whether
-    /// that could lead.
+    /// Transfers leadership: a token, the group, and the transfer target (`NONE` for any). The
+    /// completion reports whether the transfer could start.
     Leave(u64, GroupId, NodeId),
-    /// Answers a request at the admin door.
+    /// Responds to an admin request.
     Respond(ConnId, Response),
-    /// Says what the node is, as far as the core cannot know.
+    /// Updates the facts about the node that only the control plane knows.
     Describe(Arc<Profile>),
-    /// Asks what is known of a role: a token, its name, and whence somebody wants to be it.
+    /// Looks up a role for a login: a token, the role's name, and the client's address.
     Role(u64, String, String),
     /// Gives a leadership up.
     StepDown(GroupId),
-    /// Has this token end with this turn: what was said before is done then, and can be seen.
+    /// Completes the token in this turn, when all earlier commands are executed and visible.
     Look(u64),
     /// Sends a peer's control plane a message.
     Control(NodeId, Vec<u8>),
-    /// Connects to a numeric address and says a first message; the answer is an event.
+    /// Connects to a numeric address and sends a first message. The reply arrives as an event.
     Dial {
-        /// Names it in the answer.
+        /// Identifies the dial in the resulting event.
         token: u64,
-        /// Numeric.
+        /// The numeric address.
         to: String,
-        /// Without its length.
+        /// The message, without its length prefix.
         message: Vec<u8>,
     },
-    /// Says a message on a connection that is no link, and closes it then.
+    /// Sends a message on a peer connection that is not part of a link, then closes it.
     Say(ConnId, Vec<u8>),
     /// Makes a connection a stream of a link. The link is up once it has all its streams.
     Adopt {
-        /// Which connection.
+        /// The connection.
         conn: ConnId,
-        /// Whose link.
+        /// The peer at the other end.
         peer: Peer,
-        /// Which link of that peer.
+        /// The link's ID.
         link: LinkName,
-        /// Which of its streams.
+        /// The stream's number within the link.
         stream: u8,
-        /// What is said first, without its length; nothing where the peer was dialled.
+        /// The handshake reply to send first, without its length prefix; `None` if this node
+        /// dialled.
         message: Option<Vec<u8>>,
     },
-    /// Closes a connection that is no client's.
+    /// Closes a peer or admin connection.
     Close(ConnId),
     /// Cuts the link to a peer.
     Cut(NodeId),
     /// Clients are served from now on.
     OpenClients,
-    /// Closes the doors of clients; sessions end once they are idle, and all after so long.
+    /// Closes the client listeners. Sessions end once idle, or after this grace period.
     Drain(Nanos),
-    /// Sends peers what waits for them and then the end. Links end when the peers have hung up.
+    /// Flushes all links and shuts down their write sides. A link ends once its peer closes too.
     FinishLinks,
 }

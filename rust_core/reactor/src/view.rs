@@ -1,8 +1,7 @@
-//! What of a node can be seen without asking the reactor: a picture as of the end of a turn.
+//! Snapshots of a node's status, published at the end of a turn.
 //!
-//! Nobody who looks holds the reactor up, and the reactor waits for nobody who looks. A picture is at
-//! least as new as every event that was told before it is looked at; without events it is at most a
-//! few milliseconds older than what it shows.
+//! Readers and the reactor never wait for each other's work. A snapshot is at least as new as every
+//! event delivered before it is read. Without events, it lags by a few milliseconds at most.
 
 use std::sync::Arc;
 
@@ -12,9 +11,9 @@ use phantom_node::core::NodeCore;
 
 use crate::doors::Endings;
 
-/// How old a picture may be of which something has changed.
+/// The maximum age of a snapshot after the node has changed.
 const STALE_NS: Nanos = 5_000_000;
-/// How often a node is looked at whose disk does not answer: how long it has not is part of it.
+/// The refresh interval while the disk is stalled, since snapshots include the stall's duration.
 const DISK_NS: Nanos = 100_000_000;
 
 /// Counters of the reactor.
@@ -26,23 +25,23 @@ pub struct Counters {
     pub endings: Endings,
 }
 
-/// A node at the end of a turn.
+/// A snapshot of a node's status at the end of a turn.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
     /// All groups, as CBOR.
     pub status: Vec<u8>,
     /// Counters and sizes of the core, as CBOR.
     pub stats: Vec<u8>,
-    /// Its durations and errors, as CBOR.
+    /// The core's latency and error distributions, as CBOR.
     pub distributions: Vec<u8>,
-    /// Of the reactor.
+    /// The reactor's counters.
     pub counters: Counters,
     /// The hybrid clock.
     pub hlc: Timestamp,
 }
 
 impl View {
-    /// The node as it is now.
+    /// Takes a snapshot of the node.
     pub fn of(core: &mut NodeCore, counters: Counters) -> Self {
         Self {
             status: core.status(),
@@ -54,23 +53,23 @@ impl View {
     }
 }
 
-/// The newest picture. Clones are the same.
+/// The latest status snapshot. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Window(Arc<Mutex<Option<Arc<View>>>>);
 
 impl Window {
-    /// The newest picture, once there is one.
+    /// The latest snapshot, if one has been published.
     pub fn look(&self) -> Option<Arc<View>> {
         self.0.lock().clone()
     }
 
-    /// Shows a newer one.
+    /// Publishes a new snapshot.
     pub fn show(&self, view: View) {
         *self.0.lock() = Some(Arc::new(view));
     }
 }
 
-/// When the next picture is due.
+/// Schedules the next status snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pace {
     shown_at: Nanos,
@@ -79,19 +78,19 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// A turn has ended; `moved` if it did anything, `told` if there is something to tell. Whether a
-    /// picture is due.
+    /// Records a turn, and returns whether a snapshot is due. `moved` means that the turn did work,
+    /// and `told` that it produced events.
     pub fn turned(&mut self, now: Nanos, moved: bool, told: bool) -> bool {
         self.is_stale |= moved;
         told || now >= self.due_at()
     }
 
-    /// One was made.
+    /// Records that a snapshot was published.
     pub fn shown(&mut self, now: Nanos, disk_waits: bool) {
         *self = Self { shown_at: now, is_stale: false, disk_waits };
     }
 
-    /// When one is due if nothing is to be told before.
+    /// When the next snapshot is due, unless an event comes first.
     pub fn due_at(&self) -> Nanos {
         if self.is_stale {
             self.shown_at + STALE_NS

@@ -1,14 +1,14 @@
-//! What waits for the control plane, and what is done without it when it does not come.
+//! The control plane's event queue, and the fallbacks for when it is unresponsive.
 //!
-//! A control plane that is slow costs decisions and nothing else. So what it leaves waiting is looked
-//! at with every turn, and each rule here is one of what happens then:
+//! A slow control plane must delay decisions and nothing else, so every turn checks the queue:
 //!
-//! - An election that it has not heard of for a while is held without it (`Overdue::campaign`).
-//! - Events that nobody has taken for long say that nobody is there: what is led here is for others to
-//!   lead, and sessions that wait for a decision are told so, those that come later at once.
-//! - The queue is bounded; a session beyond the bound is told, and the node goes on.
+//! - An election that the control plane leaves waiting starts without it (`Overdue::campaign`).
+//! - If no event is taken for a long time, the control plane counts as unresponsive. The node
+//!   transfers its leaderships, and sessions that wait for a decision get an error, later ones at
+//!   once.
+//! - The queue is bounded. A session's event beyond the bound fails, and the node keeps running.
 //!
-//! It decides by the time it is given and does nothing itself.
+//! This module only decides, from the time that it is given. The caller acts.
 
 use std::collections::VecDeque;
 
@@ -17,17 +17,17 @@ use phantom_node::session::SessionId;
 
 use crate::traffic::Event;
 
-/// How many events wait at most. More than sessions and links have at once.
+/// The capacity of the event queue, which exceeds normal demand from sessions and links.
 const EVENTS_MAX: usize = 1 << 16;
-/// How long an election waits for the control plane, and for as long again at random: others of
-/// these nodes may be in the same trouble.
+/// How long an election waits for the control plane. Random jitter of up to the same length is
+/// added, because other nodes may be stalled too.
 const ELECTION_NS: Nanos = 300_000_000;
-/// How long events wait before nobody is there.
+/// How long an event may wait before the control plane counts as unresponsive.
 const GONE_NS: Nanos = 10_000_000_000;
-/// How often leaderships that came back meanwhile are given away again.
+/// How often leaderships regained meanwhile are transferred again.
 const AGAIN_NS: Nanos = 1_000_000_000;
 
-/// An event that will not be answered: whose, and which.
+/// A session's event that will get no answer: the session and the event's number.
 pub type Unanswered = (SessionId, u64);
 
 /// What is to be done without the control plane.
@@ -37,7 +37,7 @@ pub struct Overdue {
     pub campaign: Vec<GroupId>,
     /// Whether leaderships are to be handed over.
     pub leaves: bool,
-    /// Sessions that have waited in vain.
+    /// The session events that must be failed.
     pub unanswered: Vec<Unanswered>,
 }
 
@@ -53,9 +53,9 @@ struct Waits {
 #[derive(Debug)]
 pub struct Waiting {
     events: VecDeque<Waits>,
-    /// Nobody is there; when leaderships are given away again.
+    /// Set while the control plane is unresponsive: the time of the next leadership transfer.
     gone: Option<Nanos>,
-    /// Nothing is overdue before: thousands of turns a second look at nothing else.
+    /// The earliest time at which anything is overdue, so that most turns check only this field.
     wakes_at: Nanos,
 }
 
@@ -66,7 +66,8 @@ impl Default for Waiting {
 }
 
 impl Waiting {
-    /// Lets an event wait; gives back one of a session that cannot.
+    /// Queues an event. Returns a session's event if the queue is full or the control plane is
+    /// unresponsive.
     pub fn push(
         &mut self,
         event: Event,
@@ -76,7 +77,7 @@ impl Waiting {
         let is_in_vain = self.gone.is_some() || self.events.len() >= EVENTS_MAX;
         match event {
             Event::Session(session, number, ..) if is_in_vain => Err((session, number)),
-            // It is told again when the next timer of those groups has run out.
+            // The event recurs when those groups' timers next expire.
             Event::ElectionDue(_) if self.events.len() >= EVENTS_MAX => Ok(()),
             // Its connection ends at its deadline.
             Event::Http { .. } if is_in_vain => Ok(()),
@@ -89,7 +90,7 @@ impl Waiting {
         }
     }
 
-    /// Takes the oldest events: somebody is there.
+    /// Takes the oldest events, which marks the control plane as responsive.
     pub fn take(&mut self, limit: usize) -> Vec<Event> {
         self.gone = None;
         let count = self.events.len().min(limit);
@@ -104,12 +105,12 @@ impl Waiting {
         self.events.is_empty()
     }
 
-    /// Whether nobody has been there for long.
+    /// Whether the control plane counts as unresponsive.
     pub fn is_gone(&self) -> bool {
         self.gone.is_some()
     }
 
-    /// What is to be done without the control plane by now.
+    /// Takes the fallback actions that are due by `now`.
     pub fn overdue(&mut self, now: Nanos) -> Overdue {
         let mut overdue = Overdue::default();
         if now < self.wakes_at {
@@ -149,7 +150,7 @@ impl Waiting {
         self.wakes_at
     }
 
-    /// When the newest event wants something done, or the oldest, if there is no other.
+    /// The earlier of the newest event's election deadline and the deadline for unresponsiveness.
     fn due_next(&self) -> Nanos {
         let gone = self.gone.or_else(|| Some(self.events.front()?.since + GONE_NS));
         let newest = self.events.back().filter(|w| matches!(w.event, Event::ElectionDue(_)));

@@ -11,26 +11,27 @@ use super::socket::Socket;
 use super::{Fate, Hands, Part, WRITE_BYTES_A_TURN};
 use crate::traffic::Event;
 
-/// How much is taken of a session at once, in bytes.
+/// The most bytes taken from a session at once.
 const TAKE_BYTES: usize = 256 << 10;
 
-/// How far a client is.
+/// The state of a client connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// It has not begun its session.
     Starting,
     Serving,
-    /// The session was told that no bytes follow, and answers what it has.
+    /// The client has half-closed; the session answers the input that it has.
     SaidAll,
-    /// Its bytes have ended the session, which has its last words to say.
+    /// The client's input ended the session, whose final output is still to be sent.
     Misspoken,
-    /// It has been told, and is read until it hangs up.
+    /// The final output is sent; input is drained until the client closes.
     Lingering,
 }
 
-/// Reads a client that has said nothing yet. With its first bytes it gets a session, or is told why
-/// not: who has gone before has taken nobody's place. `part` is what it is then, also where the network
-/// loses it in the same moment: a session that was opened is to be closed.
+/// Reads a new client's first bytes, then opens a session or refuses it.
+///
+/// A client that leaves before sending anything never takes a session. `part` is updated even if
+/// the connection then fails, so that the caller closes an opened session.
 pub fn greet(
     door: Door,
     part: &mut Part,
@@ -84,7 +85,7 @@ impl Client {
         Self { session, held: Vec::new(), phase: Phase::Starting }
     }
 
-    /// Whether more of it may be read now.
+    /// Whether the connection can accept more input now.
     pub fn wants_bytes(&self) -> bool {
         match self.phase {
             Phase::Starting | Phase::Serving => self.held.is_empty(),
@@ -105,7 +106,7 @@ impl Client {
         self.feed(count, socket, hands)
     }
 
-    /// Feeds the session with what was read; nothing is the end.
+    /// Feeds the bytes just read to the session; a count of 0 means EOF.
     fn feed(
         &mut self,
         count: usize,
@@ -131,7 +132,7 @@ impl Client {
         self.serve(socket, hands)
     }
 
-    /// Carries what the session has, and what it would not take before.
+    /// Feeds the session any held input, and forwards its events and output.
     pub fn serve(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
         let Some(core) = hands.core.as_deref_mut() else { return Ok(Fate::Closes(Ending::NoCore)) };
         if hands.is_draining {
@@ -182,7 +183,7 @@ impl Client {
     }
 }
 
-/// A client that gets no session, and is told why.
+/// A client that is refused a session, and receives the reason.
 #[derive(Debug)]
 pub struct Refused {
     refusal: Refusal,
@@ -194,7 +195,7 @@ impl Refused {
         Self { refusal, is_told: false }
     }
 
-    /// Reads its first message, answers it, and then whatever it says until it hangs up.
+    /// Reads and answers the first message, then drains input until the client closes.
     pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
         let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
         self.hear(count, socket, hands)
@@ -218,7 +219,7 @@ impl Refused {
         self.write(socket, hands)
     }
 
-    /// Sends what it is told, and then the end.
+    /// Sends the refusal, then shuts down the write side.
     pub fn write(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
         let had_all = socket.has_sent_all();
         socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;

@@ -1,30 +1,29 @@
-//! Handshakes of nodes that failed: both ends tell of it, for one of them is set up wrongly and only
-//! people can mend that.
+//! Rate-limited reports of failed TLS handshakes between nodes.
 //!
-//! Nodes dial again and again, and anybody can knock at the peer door. So each pair of a host and a
-//! reason is told once in a while, and of so many at once; `bad_tls` of the connections that have ended
-//! counts them all.
+//! Both ends report the failure: one of them is misconfigured, and only an operator can fix that.
+//! Nodes redial constantly and anyone can connect to the peer listener, so each pair of host and
+//! reason is reported once per interval, up to a limit. The `bad_tls` counter counts all failures.
 
 use phantom_base::{Map, Nanos};
 
 use crate::traffic::Event;
 
-/// How often the same is told.
+/// The minimum interval between identical reports.
 const AGAIN_NS: Nanos = 60_000_000_000;
-/// How many are told in that time.
+/// The most reports in that interval.
 const TOLD_MAX: usize = 64;
 
-/// What was told lately, and when.
+/// The recently reported failures, with their times.
 #[derive(Debug, Default)]
 pub struct Distrust {
     told: Map<(String, bool, String), Nanos>,
 }
 
 impl Distrust {
-    /// What is to be told of a connection that has failed.
+    /// Returns the event for a failed handshake, unless it is rate-limited.
     pub fn tell(&mut self, address: &str, dialled: bool, why: &str, now: Nanos) -> Option<Event> {
         self.told.retain(|_, at| now < *at + AGAIN_NS);
-        // Who dials has another port each time.
+        // An incoming connection has a different port each time.
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let place = if dialled { address } else { host };
         let key = (place.to_owned(), dialled, why.to_owned());

@@ -1,4 +1,4 @@
-//! Why connections end: counted by reason, and said where somebody wants to know.
+//! The reasons for which connections close, and a counter for each.
 
 use std::{fmt, io};
 
@@ -7,40 +7,39 @@ use crate::filter::Filter;
 /// Why a connection ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// Its client has hung up.
+    /// The client closed the connection.
     ClientLeft,
-    /// Its session has ended: the client said so, or it was ended for an error.
+    /// The session ended, at the client's request or with an error.
     SessionEnded,
-    /// It got no session, and was told why.
+    /// The client was refused a session.
     Refused,
-    /// The doors are closed, and it had said nothing yet.
+    /// The client listeners closed before the connection sent anything.
     Drained,
-    /// The time that clients had to end is over.
+    /// The grace period of a drain expired.
     GraceOver,
-    /// It has not begun, answered or hung up in time.
+    /// The connection missed a deadline to start, respond or close.
     TookTooLong,
-    /// The network has lost it, in the system's words.
+    /// A network error, with the operating system's message.
     Lost(String),
-    /// What it says is no TLS where it should be, or who it is was not believed; or the other side says
-    /// so of us.
+    /// TLS failed on either side: invalid records, or a rejected certificate.
     BadTls(String),
-    /// A message between nodes that cannot be one.
+    /// An invalid handshake message between nodes.
     Malformed(String),
-    /// Another node has ended it before its first message was whole.
+    /// The peer closed before completing its first message.
     Unfinished,
-    /// A question of another node, or all of an operator, was answered.
+    /// A node's one-off request, or all of an admin client's requests, were answered.
     Answered,
-    /// A frame of a peer that cannot be one.
+    /// A peer sent an invalid frame.
     BadFrame(String),
-    /// A newer link to that peer takes its place.
+    /// A newer link to the same peer replaced this one.
     Replaced,
     /// The peer has hung up.
     HungUp,
-    /// The control plane has cut the link, or does not want the connection.
+    /// The control plane cut the link or closed the connection.
     Unwanted,
-    /// Another connection of the same link has gone, or has its place.
+    /// Another stream of the link is gone, or already has this stream's number.
     OtherStream,
-    /// There is no core for it.
+    /// No core is attached.
     NoCore,
 }
 
@@ -66,12 +65,13 @@ impl Ending {
         "bad_tls",
     ];
 
-    /// What an error of its bytes means.
+    /// Classifies an I/O error on a connection.
     pub fn of(error: &io::Error, filter: &Filter) -> Self {
         use io::ErrorKind::{ConnectionReset, InvalidData, UnexpectedEof};
         match error.kind() {
             InvalidData => Self::BadTls(error.to_string()),
-            // Who knows nothing of TLS takes our first words for a message of 369 MiB.
+            // A node without TLS reads our handshake as the length of a 369 MiB message, and
+            // closes.
             ConnectionReset | UnexpectedEof if filter.is_dialling() => {
                 let why = "it was ended within the handshake: perhaps nothing is encrypted there";
                 Self::BadTls(why.to_owned())
@@ -80,7 +80,7 @@ impl Ending {
         }
     }
 
-    /// The place of its name.
+    /// The index of this reason in `NAMES`.
     pub fn number(&self) -> usize {
         match self {
             Self::ClientLeft => 0,
@@ -130,12 +130,12 @@ impl fmt::Display for Ending {
 pub struct Endings([u64; Ending::NAMES.len()]);
 
 impl Endings {
-    /// Counts one.
+    /// Counts a closed connection.
     pub fn count(&mut self, ending: &Ending) {
         *self.0.get_mut(ending.number()).expect("each reason has a place") += 1;
     }
 
-    /// How many for each reason, by its name.
+    /// The name and count of each reason.
     pub fn all(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
         Ending::NAMES.into_iter().zip(self.0)
     }

@@ -1,4 +1,4 @@
-//! Who is let in: listening sockets, their bounds, and the errors of `accept`.
+//! Accepting and dialling connections: listeners, their connection limits, and `accept` errors.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,21 +12,21 @@ use super::{Conn, Doors, Ending, Limits, Part, broken_door};
 use crate::net::{ConnId, Hitch, ListenerId, Net};
 use crate::traffic::Event;
 
-/// How many connections a door takes in a turn.
+/// The most connections that a listener accepts in one turn.
 const ACCEPTS_A_TURN: usize = 64;
-/// How long a door waits that has no descriptors left.
+/// How long a listener pauses after running out of descriptors.
 const SHORTAGE_NS: Nanos = 100_000_000;
-/// How often it is said at most that a door is full.
+/// The minimum interval between reports that a listener is full.
 const SAY_NS: Nanos = 60_000_000_000;
 
-/// Who comes in at a door.
+/// The protocol that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Clients that speak PostgreSQL's protocol.
     Clients,
-    /// The same, whose sessions begin read only.
+    /// PostgreSQL clients whose sessions start read-only.
     Readers,
-    /// Whoever speaks HTTP.
+    /// HTTP clients of the admin API.
     Operators,
     /// Other nodes.
     Peers,
@@ -35,34 +35,34 @@ pub enum Kind {
 #[derive(Debug)]
 struct Door {
     kind: Kind,
-    /// Somebody waits outside, as far as is known.
+    /// The backlog may hold pending connections.
     is_wanted: bool,
     is_open: bool,
-    /// Descriptors were short: not before.
+    /// The earliest time to retry after running out of descriptors.
     not_before: Nanos,
     said_at: Option<Nanos>,
 }
 
-/// Connections that came in by doors of one kind.
+/// The connection limit and count for one kind of listener.
 #[derive(Clone, Copy, Debug)]
 struct Room {
     slots: usize,
     taken: usize,
 }
 
-/// The doors, in the order of their listening sockets.
+/// The listeners, indexed by `ListenerId`, and their connection limits.
 #[derive(Debug)]
 pub struct Entrance {
     doors: Vec<Door>,
     clients: Room,
     peers: Room,
     operators: Room,
-    /// Who is in the room of operators, from the first that came on.
+    /// The open admin connections, oldest first.
     oldest_operators: VecDeque<ConnId>,
 }
 
 impl Entrance {
-    /// No doors; how many connections there may be at once.
+    /// Starts without listeners, with the given connection limits.
     pub fn new(limits: &Limits) -> Self {
         let room = |slots| {
             assert!(slots > 0, "a door lets somebody in");
@@ -94,14 +94,14 @@ impl Entrance {
         door.is_open && door.is_wanted && !self.is_full(door.kind)
     }
 
-    /// Somebody waits at a door.
+    /// Records that a listener has pending connections.
     pub fn is_wanted(&mut self, listener: ListenerId) {
         if let Some(door) = self.doors.get_mut(listener.0 as usize) {
             door.is_wanted = true;
         }
     }
 
-    /// A connection has gone that came in here.
+    /// Frees the slot of a closed connection that this listener accepted.
     pub fn left(&mut self, listener: ListenerId, id: ConnId) {
         let kind = self.door(listener).kind;
         self.room(kind).taken -= 1;
@@ -110,12 +110,12 @@ impl Entrance {
         }
     }
 
-    /// Whether somebody can be let in now.
+    /// Whether a pending connection can be accepted now.
     pub fn may_let_in(&self, now: Nanos) -> bool {
         self.doors.iter().any(|door| self.waits(door) && now >= door.not_before)
     }
 
-    /// When a door that waits for descriptors looks again.
+    /// When a listener that ran out of descriptors should retry.
     pub fn wakes_at(&self) -> Nanos {
         let waiting = self.doors.iter().filter(|door| self.waits(door));
         waiting.map(|door| door.not_before).min().unwrap_or(Nanos::MAX)
@@ -126,7 +126,7 @@ impl Entrance {
         (self.waits(door) && now >= door.not_before).then_some(door.kind)
     }
 
-    /// Whether it is to be said that a door is full.
+    /// Whether to report that a listener is full; if so, records the time.
     fn is_to_be_told(&mut self, listener: ListenerId, now: Nanos) -> bool {
         let Some(door) = self.doors.get(listener.0 as usize) else { return false };
         let is_full = door.is_open && door.is_wanted && self.is_full(door.kind);
@@ -141,7 +141,7 @@ impl Entrance {
         self.doors.get_mut(listener.0 as usize).expect("a listening socket has a door")
     }
 
-    /// Closes all doors of clients; which they were.
+    /// Marks all client listeners as closed, and returns them.
     pub fn close_clients(&mut self) -> Vec<ListenerId> {
         self.of_clients()
             .map(|(listener, door)| {
@@ -166,7 +166,7 @@ impl Doors {
         doors.push(Door { kind, is_wanted: true, is_open: true, not_before: 0, said_at: None });
     }
 
-    /// Lets in who waits at the doors; whether anybody was.
+    /// Accepts pending connections; returns whether it made progress.
     pub(super) fn let_in(&mut self, net: &mut dyn Net, now: Nanos) -> Result<bool, Error> {
         let mut moved = false;
         for at in 0..self.entrance.doors.len() {
@@ -210,8 +210,9 @@ impl Doors {
         Ok(moved)
     }
 
-    /// Sends the oldest operator away that waits for no answer, once their room is full. Anybody may come in there, and
-    /// who kept a balancer's checks outside would have it end all sessions of all nodes.
+    /// At the admin connection limit, closes the oldest one that awaits no response. Anyone may
+    /// connect there, and a load balancer whose health checks were locked out would end all
+    /// sessions on all nodes.
     fn keep_a_slot(&mut self, net: &mut dyn Net, now: Nanos) {
         if !self.entrance.is_full(Kind::Operators) {
             return;
@@ -227,7 +228,7 @@ impl Doors {
 
     fn admit(&mut self, mut socket: Socket, kind: Kind, now: Nanos) {
         let id = socket.id;
-        // Nothing tells that a new connection can be written to but the word that comes once.
+        // Writability is not assumed: it arrives as one edge-triggered event.
         let Limits { handshake_ns, startup_ns, .. } = self.limits;
         let (part, patience) = match kind {
             Kind::Peers => (Part::Greeting(Greeting::new(None)), handshake_ns),
@@ -240,7 +241,7 @@ impl Doors {
         self.queue(id);
     }
 
-    /// Dials, and says a first message.
+    /// Connects to a peer, and queues the first message.
     pub(super) fn dial(
         &mut self,
         net: &mut dyn Net,
@@ -265,7 +266,7 @@ impl Doors {
         }
     }
 
-    /// The connection with that number, if it is one between nodes that is no link yet.
+    /// Looks up a peer connection that is still in its handshake.
     pub(super) fn greeting(&mut self, id: ConnId) -> Option<(&mut Socket, &mut Greeting)> {
         match self.conns.get_mut(id)? {
             Conn { socket, part: Part::Greeting(greeting), .. } => Some((socket, greeting)),

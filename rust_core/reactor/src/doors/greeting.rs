@@ -1,7 +1,7 @@
-//! A connection between nodes until it is known what it is for.
+//! The handshake on a connection between nodes, before it joins a link.
 //!
-//! One message each way, four bytes of length before it, and nothing else. Who dialled speaks first.
-//! What a message says is the control plane's to read; here it is bytes.
+//! Each side sends one message with a four-byte length prefix, the dialling side first. The
+//! messages are opaque here: the control plane interprets them.
 
 use std::io;
 
@@ -11,10 +11,10 @@ use super::{Fate, Hands, WRITE_BYTES_A_TURN};
 use crate::filter::Tls;
 use crate::traffic::Event;
 
-/// A message beyond this is none of ours, in bytes.
+/// The size limit of a handshake message, in bytes.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 const LENGTH_BYTES: usize = 4;
-/// What bytes of TLS begin with, an alert and a handshake, for one who takes them for a length.
+/// The first bytes of a TLS alert or handshake record, where a length is expected.
 const TLS: [[u8; 2]; 2] = [[0x15, 3], [0x16, 3]];
 
 /// A message with its length before it.
@@ -23,15 +23,15 @@ pub fn framed(message: &[u8]) -> Vec<u8> {
     [&length.to_be_bytes()[..], message].concat()
 }
 
-/// How far it is.
+/// The state of a handshake between nodes.
 #[derive(Debug)]
 pub struct Greeting {
     /// The token of the dial; none if the other side dialled.
     pub dial: Option<u64>,
     received: Vec<u8>,
-    /// The control plane has the message and is to say what comes next.
+    /// The message is with the control plane, which decides the next step.
     is_asked: bool,
-    /// It ends once its last words are sent.
+    /// The connection closes once its output is sent.
     is_parting: bool,
 }
 
@@ -94,12 +94,12 @@ impl Greeting {
         });
     }
 
-    /// These are its last words.
+    /// Closes the connection once its queued output is sent.
     pub fn part(&mut self) {
         self.is_parting = true;
     }
 
-    /// Sends what waits.
+    /// Sends the queued output.
     pub fn write(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
         socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
         let is_over = self.is_parting && socket.has_sent_all();

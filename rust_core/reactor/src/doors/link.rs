@@ -1,9 +1,9 @@
-//! Links: the streams between this node and another, at most one link a peer.
+//! Links: the streams between this node and a peer, with at most one link per peer.
 //!
-//! Stream 0 carries consensus and control, stream 1 bulk, so that a large answer delays no vote. Both
-//! sides of a pair dial, and the newest link takes the place of an older one. A link is up once both
-//! its streams are, and down as soon as one of them is gone: what was under way is then lost, and the
-//! core says all of it anew.
+//! Stream 0 carries consensus and control messages and stream 1 bulk data, so a large response
+//! never delays a vote. Both nodes dial, and the newest link replaces an older one. A link is up
+//! once both streams are, and down as soon as either closes. Messages in flight are then lost, and
+//! the core resends them.
 
 use std::io;
 
@@ -17,7 +17,7 @@ use super::{Fate, Hands, WRITE_BYTES_A_TURN};
 use crate::net::ConnId;
 use crate::traffic::LinkName;
 
-/// How much is taken of a link at once, in bytes.
+/// The most bytes taken from the core for a stream at once.
 const TAKE_BYTES: usize = 256 << 10;
 
 /// The connections of a link, by stream.
@@ -35,7 +35,7 @@ struct Arriving {
 pub struct Up {
     pub name: LinkName,
     pub streams: [ConnId; STREAMS],
-    /// On how many of them the peer has said all.
+    /// The number of streams on which the peer has sent EOF.
     pub ended: usize,
 }
 
@@ -44,12 +44,12 @@ pub struct Up {
 pub struct Links {
     arriving: Map<(NodeId, LinkName), Arriving>,
     up: Map<NodeId, Up>,
-    /// Each stream ends once all is sent that waits for it.
+    /// Whether each stream shuts down once its queued output is sent.
     pub is_finishing: bool,
 }
 
 impl Links {
-    /// How many are up.
+    /// The number of links that are up.
     pub fn len(&self) -> usize {
         self.up.len()
     }
@@ -59,7 +59,7 @@ impl Links {
         self.up.get_mut(&peer)
     }
 
-    /// Takes down what is known of a link to a peer that is up.
+    /// Removes and returns the link to a peer, if it is up.
     pub fn take(&mut self, peer: NodeId) -> Option<Up> {
         self.up.remove(&peer)
     }
@@ -74,8 +74,8 @@ impl Links {
         self.up.get(&peer)?.streams.get(usize::from(stream)).copied()
     }
 
-    /// Adds a stream. All streams, if it was the last; `Err` if it is there already or another
-    /// start of the peer's has the link.
+    /// Adds a stream, and returns all streams if the link is now complete. Fails if the stream's
+    /// number is invalid or taken, or if the link belongs to another incarnation of the peer.
     pub fn add(
         &mut self,
         peer: NodeId,
@@ -100,13 +100,13 @@ impl Links {
         Ok(Some([control, bulk]))
     }
 
-    /// A complete link is the peer's from now on.
+    /// Makes a complete link the peer's current one.
     pub fn rise(&mut self, peer: NodeId, name: LinkName, streams: [ConnId; STREAMS]) {
         let older = self.up.insert(peer, Up { name, streams, ended: 0 });
         assert!(older.is_none(), "{peer} has one link");
     }
 
-    /// Gives up a link that is not complete; its streams, if there was one of that name.
+    /// Abandons an incomplete link, and returns its streams if it existed.
     pub fn give_up(&mut self, peer: NodeId, name: LinkName) -> Option<Streams> {
         self.arriving.remove(&(peer, name)).map(|link| link.streams)
     }
@@ -121,9 +121,9 @@ pub struct Stream {
     pub is_up: bool,
     /// Bytes that the core has not taken.
     held: Vec<u8>,
-    /// The peer has said all on it.
+    /// The peer has sent EOF on this stream.
     pub has_said_all: bool,
-    /// We have.
+    /// This node has shut down its write side.
     has_finished: bool,
 }
 
@@ -144,7 +144,7 @@ impl Stream {
         self.is_up && self.held.is_empty() && !self.has_said_all
     }
 
-    /// Whether the core would not take all that has come.
+    /// Whether input is held that the core has not accepted yet.
     pub fn holds(&self) -> bool {
         !self.held.is_empty()
     }
@@ -175,7 +175,7 @@ impl Stream {
         Ending::BadFrame(format!("stream {}: {bad}", self.number))
     }
 
-    /// Feeds what the core would not take before.
+    /// Retries feeding the held input to the core.
     pub fn feed_held(&mut self, hands: &mut Hands<'_>) -> Fate {
         let Some(core) = hands.core.as_deref_mut() else { return Fate::Stays };
         match core.feed(self.peer, self.number, &self.held) {
@@ -188,7 +188,7 @@ impl Stream {
         }
     }
 
-    /// Sends what the core has for the peer; whether there is more.
+    /// Sends the core's output for the peer; returns whether the turn's budget ran out first.
     pub fn write(
         &mut self,
         socket: &mut Socket,

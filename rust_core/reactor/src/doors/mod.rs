@@ -1,32 +1,34 @@
-//! Connections and the order of a turn, whatever the network is.
+//! Connection handling and the order of a turn, independent of the network implementation.
 //!
-//! A turn: what the network says, what the control plane wants, time; who waits at the doors; links,
-//! then clients, each socket read once; the core; and what it has for sockets. Rules, each a test:
+//! A turn is one iteration of the event loop. It handles readiness events, control plane commands
+//! and timers; accepts connections; reads each socket once, links before clients; polls the core;
+//! and writes the core's output. Each of these rules has a test:
 //!
-//! - A connection is read while all that it sent before has been taken: a client that asks more than
-//!   is answered stops by itself, and so does one that does not read.
-//! - Output keeps its order, and all of it leaves before a connection is closed by us.
-//! - A client that closes its half is told what it has asked for until then. One that misspoke is
-//!   read on for a while, or closing would reset the connection and take our last words with it.
-//! - A door has a bound of connections: who comes beyond it waits outside, in the kernel's backlog.
-//! - A turn takes a bounded number of bytes of each socket, and links before clients. It does some
-//!   handshakes, bounded by number and by time: a thousand clients that come back at once stop no heartbeat.
-//! - What a connection held (a session, a link, a slot of a door) is let go when it closes.
-//! - A turn that says it sleeps leaves nothing to do: another at once does nothing.
+//! - A connection is read only once its earlier input has been consumed. This applies back-pressure
+//!   to a client that sends too fast or does not read.
+//! - Output stays in order, and is sent completely before the node closes a connection.
+//! - A client that half-closes still gets responses to its earlier requests. After a protocol
+//!   error, input is drained for a while: closing at once would reset the connection and lose the
+//!   error message.
+//! - A listener has a connection limit. Further connections wait in the kernel's backlog.
+//! - A turn reads a bounded number of bytes per socket, links first. TLS handshakes are bounded by
+//!   count and time, so a thousand reconnecting clients stop no heartbeat.
+//! - Closing a connection releases its session, its link and its listener slot.
+//! - A turn that asks to sleep leaves no work: an immediate second turn does nothing.
 //!
 //! ```text
-//! reading    who is read in a turn, and how many handshakes are done
-//! socket     what may be done with a socket now, and what waits to be sent
-//! entrance   who is let in
-//! security   what is asked of who comes in
+//! reading    which sockets a turn reads, and its budget for handshakes
+//! socket     a socket's readiness and buffers
+//! entrance   listeners and connection limits
+//! security   encryption and authentication policy
 //! client     a client's connection and its session
-//! operators  one of the admin door
-//! greeting   a connection of a peer until it is known what for
-//! link       the streams of a pair of nodes
-//! distrust   handshakes of nodes that failed
-//! verbs      what the control plane wants
-//! ending     why connections end
-//! turn       what a turn was like, and what took its time
+//! operators  HTTP connections of the admin listener
+//! greeting   the handshake between nodes
+//! link       the streams between two nodes
+//! distrust   reports of failed TLS handshakes between nodes
+//! verbs      commands from the control plane
+//! ending     reasons for closing a connection
+//! turn       the result and timing of a turn
 //! ```
 
 mod client;
@@ -69,25 +71,26 @@ pub use turn::{Laps, Turn};
 const READ_BYTES: usize = 64 << 10;
 /// How much is written to a socket in a turn, in bytes.
 const WRITE_BYTES_A_TURN: usize = 256 << 10;
-/// How soon a core that would not take all bytes of a peer is asked again.
+/// The delay before retrying peer input that the core could not accept.
 const FULL_NS: Nanos = 5_000_000;
 
-/// How many there may be, and how long what may take.
+/// Connection limits and timeouts.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Connections of clients at once; who comes beyond it waits outside.
+    /// The most client connections; further ones wait in the backlog.
     pub clients_max: usize,
-    /// The same of other nodes.
+    /// The most incoming peer connections.
     pub peers_max: usize,
-    /// The same of the admin door.
+    /// The most connections to the admin listener.
     pub operators_max: usize,
     /// How long a client may take to begin its session.
     pub startup_ns: Nanos,
-    /// How long a connection between nodes may be without being a link, and an operator's without a request.
+    /// The timeout for a peer connection to join a link, and for an admin connection's first
+    /// request.
     pub handshake_ns: Nanos,
-    /// How long is waited for a client whose message has ended its session to hear of it.
+    /// How long input is drained after a final response, so that the client can read it.
     pub linger_ns: Nanos,
-    /// How long the other stream of a link may take to end.
+    /// How long a link's second stream may stay open after EOF on the first.
     pub other_stream_ns: Nanos,
 }
 
@@ -108,7 +111,7 @@ impl Default for Limits {
 
 #[derive(Debug)]
 enum Part {
-    /// A client that has said nothing yet, and where it came in.
+    /// A client that has sent nothing yet, with its listener's protocol.
     Arrived(Door),
     Client(Client),
     Refused(Refused),
@@ -129,12 +132,12 @@ struct Conn {
 #[derive(Debug, PartialEq, Eq)]
 enum Fate {
     Stays,
-    /// The peer has said all on this stream.
+    /// The peer has sent EOF on this stream.
     Ended,
     Closes(Ending),
 }
 
-/// What a step of one connection works with.
+/// The shared state that a step of one connection can use.
 struct Hands<'a> {
     net: &'a mut dyn Net,
     core: Option<&'a mut NodeCore>,
@@ -174,19 +177,19 @@ pub struct Doors {
     events: VecDeque<Event>,
     /// The node does not serve clients yet.
     is_starting: bool,
-    /// Sessions end as soon as they are idle; all are cut then.
+    /// The drain deadline. Sessions end as soon as they are idle, and all are closed at this time.
     drain_until: Option<Nanos>,
     has_told_of_the_end: bool,
     /// Something went into the core since it was driven last.
     stirred: bool,
     endings: Endings,
     distrust: Distrust,
-    /// What turns are timed by, if somebody wants to know.
+    /// The clock that times turns, if timing is enabled.
     clock: Option<Arc<dyn Clock>>,
 }
 
 impl Doors {
-    /// No door yet.
+    /// Starts without listeners or a core.
     pub fn new(limits: Limits) -> Self {
         Self {
             limits,
@@ -214,35 +217,35 @@ impl Doors {
         }
     }
 
-    /// What is asked of connections from now on; those that are there keep what they have.
+    /// Sets the security policy for new connections. Existing ones keep their encryption.
     pub fn secure(&mut self, security: Security) {
         self.security = security;
     }
 
-    /// Takes the core: from now on links and sessions can be.
+    /// Attaches the core, which links and sessions require.
     pub fn attach(&mut self, core: NodeCore) {
         assert!(self.core.is_none(), "one core for a node's life");
         self.core = Some(core);
         self.stirred = true;
     }
 
-    /// The core, if there is one yet. Whoever puts something in has the next turn come soon.
+    /// The core, if attached. The caller may give it work, so the next turn will not sleep.
     pub fn core(&mut self) -> Option<&mut NodeCore> {
         self.stirred = true;
         self.core.as_mut()
     }
 
-    /// The core, for one who only looks.
+    /// The core, for inspection. Unlike `core`, this does not schedule a turn.
     pub fn look(&mut self) -> Option<&mut NodeCore> {
         self.core.as_mut()
     }
 
-    /// Gives the core back; what it held for connections goes with them.
+    /// Detaches and returns the core.
     pub fn detach(&mut self) -> Option<NodeCore> {
         self.core.take()
     }
 
-    /// What the control plane is to know.
+    /// Takes the pending events for the control plane.
     pub fn take_events(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.events).into()
     }
@@ -257,7 +260,7 @@ impl Doors {
         &self.endings
     }
 
-    /// How often a balancer was told to send clients here.
+    /// How many health checks have told a load balancer to send clients here.
     pub fn invitations(&self) -> u64 {
         self.board.invitations
     }
@@ -272,10 +275,10 @@ impl Doors {
         self.links.conn(peer, stream)
     }
 
-    /// One turn.
+    /// Runs one turn of the event loop.
     ///
     /// # Errors
-    /// What ends the node: a failed sync, damage, a door that is broken.
+    /// Errors that are fatal to the node: a failed sync, corruption, a broken listener.
     pub fn turn(
         &mut self,
         net: &mut dyn Net,
@@ -368,7 +371,7 @@ impl Doors {
         }
     }
 
-    /// Puts a connection where the next turns find it.
+    /// Updates a connection's entries in the read queue, write set and timers.
     fn queue(&mut self, id: ConnId) {
         let Some(Conn { socket, part, is_queued }) = self.conns.get_mut(id) else { return };
         let wants_bytes = match part {
@@ -426,7 +429,7 @@ impl Doors {
         }
     }
 
-    /// Drives the core and takes what it has; how long it will do nothing by itself.
+    /// Polls the core and dispatches its effects; returns how long it can sleep.
     fn drive(&mut self, net: &mut dyn Net, now: Nanos, moved: &mut bool) -> Result<Nanos, Error> {
         self.stirred = false;
         let Some(core) = &mut self.core else { return Ok(Nanos::MAX) };
@@ -460,7 +463,7 @@ impl Doors {
         Ok(effects.sleep_ns)
     }
 
-    /// Carries what a session has.
+    /// Forwards a session's events and output.
     fn serve(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
         self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
             Part::Client(client) => client.serve(socket, hands),
@@ -485,7 +488,7 @@ impl Doors {
         self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
             Part::Client(client) => client.serve(socket, hands),
             Part::Arrived(_) => {
-                // What a filter has to say for itself.
+                // Only the filter can have output yet, such as a TLS handshake.
                 socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
                 Ok(Fate::Stays)
             }
@@ -502,7 +505,7 @@ impl Doors {
         }
     }
 
-    /// Asks the core again to take what it had no room for.
+    /// Retries feeding the core the peer bytes that it could not accept earlier.
     fn feed_held(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
         let mut moved = false;
         for id in std::mem::take(&mut self.holding) {
@@ -579,7 +582,7 @@ impl Doors {
             }
             Part::Stream(stream) if stream.is_up => self.link_down(net, stream.peer, why, now),
             Part::Stream(Stream { peer, link, .. }) => {
-                // It was to be one.
+                // The stream belonged to an incomplete link.
                 if let Some(streams) = self.links.give_up(peer, link) {
                     for other in streams.into_iter().flatten() {
                         self.close(net, other, why, now);
@@ -607,7 +610,7 @@ impl Doors {
         self.events.push_back(Event::LinkDown(peer, link.name, why.to_string()));
     }
 
-    /// A peer has said all on a stream. Its last words may be on the other one.
+    /// Handles EOF on one stream. The peer's last messages may still arrive on the other.
     fn stream_ended(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
         let Some(Conn { part: Part::Stream(stream), .. }) = self.conns.get(id) else { return };
         let peer = stream.peer;

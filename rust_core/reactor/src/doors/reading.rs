@@ -1,9 +1,9 @@
-//! Who is read in a turn: each socket that has something once, links first, then so many clients.
+//! The read phase of a turn: each readable socket once, links first, then a batch of clients.
 //!
-//! A handshake is cryptography, the dearest thing that a stranger can have done here: a quarter of a
-//! millisecond with keys as we make them, some milliseconds with large ones of RSA. So a turn does a few
-//! of them, and none once they have taken their time; the others wait for the next turn, and statements
-//! and heartbeats have theirs in between (docs/internals/reactor.md).
+//! A TLS handshake is the most expensive work that an unauthenticated client can cause: a quarter
+//! of a millisecond with the keys we generate, several milliseconds with large RSA keys. A turn
+//! therefore limits handshakes by count and by time. The rest wait for the next turn, so statements
+//! and heartbeats run in between (docs/internals/reactor.md).
 
 use std::collections::VecDeque;
 
@@ -16,10 +16,10 @@ use crate::net::{ConnId, Net};
 const CLIENTS_A_TURN: usize = 256;
 /// How many handshakes go a step further in a turn.
 const HANDSHAKES_A_TURN: usize = 16;
-/// None is begun in a turn when they have taken so long, where time is measured.
+/// The time budget for handshakes in one turn, if turns are timed.
 const HANDSHAKES_NS: Nanos = 4_000_000;
 
-/// What handshakes may still take in a turn.
+/// The handshake steps done in this turn, and their total time.
 #[derive(Default)]
 struct Handshakes {
     count: usize,
@@ -33,7 +33,7 @@ impl Handshakes {
 }
 
 impl Doors {
-    /// Reads; whether there was anything to be read.
+    /// Reads the queued connections; returns whether any was read.
     pub(super) fn read(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
         let mut handshakes = Handshakes::default();
         let peers = self.peers_to_read.len();

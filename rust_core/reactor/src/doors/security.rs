@@ -1,10 +1,9 @@
-//! What is asked of who comes in, and of whom we dial.
+//! The encryption and authentication policy for incoming and outgoing connections.
 //!
-//! - A certificate that a client shows says its role. Without one it is asked for its role's password.
-//! - Clients on this machine are trusted without either, encrypted or not, unless told otherwise; so are
-//!   all where the node was told to be insecure.
-//! - From elsewhere a connection must be encrypted before anything is asked.
-//! - Peers are encrypted and show their certificates wherever this node has one.
+//! - A client certificate names the client's role. Without one, the role's password is required.
+//! - Local clients are trusted by default, encrypted or not. An insecure node trusts all clients.
+//! - A remote connection must be encrypted before authentication starts.
+//! - If this node has a certificate, peer connections use mutual TLS.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,19 +15,19 @@ use super::entrance::Kind;
 use super::socket::Socket;
 use crate::filter::{Certificates, Filter};
 
-/// What is asked of connections.
+/// The encryption and authentication policy for connections.
 #[derive(Clone, Debug, Default)]
 pub struct Security {
-    /// What they are encrypted with; none are without.
+    /// The TLS certificates; without them, no connection is encrypted.
     pub certificates: Option<Arc<Certificates>>,
-    /// Whoever reaches the node is trusted.
+    /// Trusts every client without authentication.
     pub is_insecure: bool,
-    /// Clients on this machine are asked for as much as others.
+    /// Requires authentication from local clients too.
     pub distrusts_loopback: bool,
 }
 
 impl Security {
-    /// What the bytes of one who comes in go through.
+    /// The filter for an incoming connection.
     pub(super) fn filter(&self, kind: Kind) -> Filter {
         match (&self.certificates, kind) {
             (None, _) => Filter::Plain,
@@ -38,13 +37,13 @@ impl Security {
         }
     }
 
-    /// What the bytes of a connection to a peer go through.
+    /// The filter for an outgoing connection to a peer.
     pub(super) fn dial_filter(&self) -> Filter {
         let certificates = self.certificates.as_ref();
         certificates.map_or(Filter::Plain, |it| Filter::tls(it.dial_side()))
     }
 
-    /// Whom a client may be.
+    /// Decides how a client must authenticate, from its address and TLS state.
     pub(super) fn admission(&self, socket: &Socket) -> Admission {
         let encryption = socket.filter().encryption();
         let shown = encryption.and_then(|tls| tls.other());
@@ -62,7 +61,7 @@ impl Security {
             None if !self.distrusts_loopback && is_loopback(&socket.address) => Admission::Anyone,
             None => match encryption {
                 Some(tls) => Admission::Password(tls.end_point().map(<[u8]>::to_vec)),
-                // Nobody can listen there.
+                // A Unix socket cannot be eavesdropped on.
                 None if is_path(&socket.address) => Admission::Password(None),
                 None => refused(
                     "a connection from elsewhere must be encrypted".to_owned(),

@@ -1,6 +1,6 @@
-//! One connection's socket: what may be done with it now, and what waits to be sent.
+//! A connection's socket: its readiness and its buffers.
 //!
-//! Its bytes go through a filter: what is read here is plain, what waits is as the wire carries it.
+//! Bytes pass through a `Filter`. Reads return plaintext; the send buffer holds wire bytes.
 
 use std::io;
 
@@ -9,23 +9,23 @@ use phantom_base::Nanos;
 use crate::filter::Filter;
 use crate::net::{ConnId, ListenerId, Net};
 
-/// How much of the wire is read at once where it is encrypted: almost a record, in bytes.
+/// The most encrypted bytes read at once: almost one TLS record.
 const WIRE_BYTES: usize = 16 << 10;
 
-/// A socket and what is known of it.
+/// A socket with its readiness, deadline and buffers.
 #[derive(Debug)]
 pub struct Socket {
     pub id: ConnId,
-    /// Whose slot it has; none if it was dialled.
+    /// The listener that accepted it; `None` if this node dialled.
     pub door: Option<ListenerId>,
-    /// Where it comes from or goes to, for people.
+    /// The remote address.
     pub address: String,
     /// The wire may be read.
     pub may_read: bool,
     pub may_write: bool,
-    /// The other side has said all, or has gone; what it said may still be there.
+    /// The other side has closed; unread input may remain.
     pub is_ending: bool,
-    /// What happens then if nothing else does before.
+    /// When the connection times out.
     pub deadline: Option<Nanos>,
     /// The deadline that a timer was set for.
     pub timer: Option<Nanos>,
@@ -34,13 +34,13 @@ pub struct Socket {
     unsent: Unsent,
 }
 
-/// What came through the filter.
+/// Plaintext from the filter that has not been read yet.
 #[derive(Debug, Default)]
 struct Unread {
     plain: Vec<u8>,
     /// How much of it was read.
     read: usize,
-    /// Whoever reads was told that the other side has said all.
+    /// `recv` has already reported EOF.
     has_told_end: bool,
 }
 
@@ -50,9 +50,9 @@ struct Unsent {
     bytes: Vec<u8>,
     /// How much of it was sent.
     sent: usize,
-    /// What came before was handed over, and has not been sent yet as far as is known.
+    /// Earlier bytes are with the sender thread, which has not reported back yet.
     is_away: bool,
-    /// The wire ends once all is sent.
+    /// The write side shuts down once all bytes are sent.
     is_finishing: bool,
 }
 
@@ -76,7 +76,7 @@ impl Socket {
         }
     }
 
-    /// What its bytes go through.
+    /// The socket's filter.
     pub fn filter(&self) -> &Filter {
         &self.filter
     }
@@ -117,7 +117,7 @@ impl Socket {
         self.forget_sent();
         let heard = self.filter.receive(wire, &mut self.unread.plain, &mut self.unsent.bytes);
         if heard.is_err() {
-            // The connection closes; the other side is told why if there is room for it now.
+            // The connection closes. Send the TLS alert if the socket accepts it now.
             let mut budget = usize::MAX;
             let _ = self.flush(net, &mut budget);
         }
@@ -127,8 +127,8 @@ impl Socket {
     fn recv_wire(&mut self, net: &mut dyn Net, into: &mut [u8]) -> io::Result<Option<usize>> {
         match net.recv(self.id, into) {
             Ok(count) => {
-                // A socket that had less than was asked for is empty, but for its end: the word
-                // that it has ended has come, and none follows.
+                // A short read means that the socket is drained. A pending EOF is the exception:
+                // its event has already come, and will not repeat.
                 if count < into.len() && !self.is_ending {
                     self.may_read = false;
                 }
@@ -146,7 +146,7 @@ impl Socket {
         }
     }
 
-    /// Whether `recv` answers something.
+    /// Whether `recv` may return data or EOF.
     pub fn has_to_read(&self) -> bool {
         let is_announced = self.filter.has_ended();
         !self.unread.plain.is_empty()
@@ -154,12 +154,12 @@ impl Socket {
             || (self.may_read && !is_announced)
     }
 
-    /// Whether all was read that the other side has said.
+    /// Whether the other side has closed, and all of its input has been read.
     pub fn has_ended(&self) -> bool {
         (self.is_ending || self.filter.has_ended()) && !self.has_to_read()
     }
 
-    /// Lets bytes wait to be sent, behind those that do.
+    /// Appends bytes to the send buffer.
     pub fn push(&mut self, bytes: Vec<u8>) {
         self.forget_sent();
         if self.unsent.bytes.is_empty() && !self.filter.is_encrypted() {
@@ -174,12 +174,12 @@ impl Socket {
         !self.unsent.is_away && self.unsent.sent == self.unsent.bytes.len() && !self.filter.holds()
     }
 
-    /// Whether something waits that the wire can carry, and it may be written.
+    /// Whether wire bytes are queued and can be written now.
     pub fn can_send(&self) -> bool {
         self.may_write && !self.unsent.is_away && self.unsent.sent < self.unsent.bytes.len()
     }
 
-    /// Says that no more bytes follow, once all are sent.
+    /// Shuts down the write side once all queued bytes are sent.
     pub fn finish(&mut self, net: &mut dyn Net) -> io::Result<()> {
         self.forget_sent();
         self.filter.finish(&mut self.unsent.bytes);
@@ -188,14 +188,14 @@ impl Socket {
         self.flush(net, &mut budget)
     }
 
-    /// Tells the other side of an encrypted connection that it closes, if there is room for it now:
-    /// else it could not know whether somebody on the way has cut off what we had to say.
+    /// Sends TLS `close_notify` if the socket accepts it now. Without it, the other side could not
+    /// tell a clean close from a truncation attack.
     pub fn say_goodbye(&mut self, net: &mut dyn Net) {
         if self.filter.is_encrypted() {
             self.forget_sent();
             self.filter.finish(&mut self.unsent.bytes);
             let mut budget = usize::MAX;
-            // Who has gone need not be told.
+            // An error means that the other side is already gone.
             let _ = self.flush(net, &mut budget);
         }
     }
@@ -206,7 +206,7 @@ impl Socket {
         }
     }
 
-    /// Lets somebody else send what waits, if that is worth it; else it is to be flushed.
+    /// Offers the queued bytes to the sender thread. If it declines, the caller must `flush`.
     pub fn hand_over(&mut self, net: &mut dyn Net) {
         if self.can_send() && self.unsent.sent == 0 {
             match net.hand_over(self.id, std::mem::take(&mut self.unsent.bytes)) {
@@ -216,7 +216,7 @@ impl Socket {
         }
     }
 
-    /// What was handed over has been sent, or comes back: it stands before what has come since.
+    /// Completes a hand-over. Any unsent bytes go back to the front of the send buffer.
     pub fn take_back(&mut self, net: &mut dyn Net) {
         assert!(self.unsent.is_away, "{} gets back what it has handed over", self.id);
         self.unsent.is_away = false;
@@ -228,7 +228,7 @@ impl Socket {
         }
     }
 
-    /// Sends what the socket takes, `budget` at most, which goes down by it.
+    /// Sends as much as the socket accepts within `budget`, and deducts it from `budget`.
     pub fn flush(&mut self, net: &mut dyn Net, budget: &mut usize) -> io::Result<()> {
         while self.can_send() && *budget > 0 {
             let rest = self.unsent.bytes.get(self.unsent.sent..).unwrap_or_default();

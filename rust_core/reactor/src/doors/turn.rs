@@ -1,21 +1,21 @@
-//! What a turn was like, and what took its time.
+//! The result of a turn of the event loop, and the timing of its phases.
 
 use std::fmt;
 
 use phantom_base::{Clock, Nanos};
 
-/// What a turn was like.
+/// The result of a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Turn {
     /// Whether anything was done.
     pub moved: bool,
-    /// The next turn comes after so long at the latest; 0 while there is more to do.
+    /// The longest sleep before the next turn; 0 if work remains.
     pub sleep_ns: Nanos,
-    /// What it took.
+    /// The durations of the turn's phases.
     pub laps: Laps,
 }
 
-/// How long the parts of a turn took; nothing where nobody times them.
+/// The durations of a turn's phases; zero if turns are not timed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Laps {
     ns: [Nanos; Self::NAMES.len()],
@@ -26,12 +26,12 @@ pub struct Laps {
 impl Laps {
     const NAMES: [&'static str; 4] = ["verbs", "reading", "the core and its answers", "writing"];
 
-    /// Starts to time, if there is something to time by.
+    /// Starts timing, if there is a clock.
     pub(super) fn begin(clock: Option<&dyn Clock>) -> Self {
         Self { at: clock.map_or(0, Clock::monotonic_ns), ..Self::default() }
     }
 
-    /// A part has ended.
+    /// Records the end of a phase.
     pub(super) fn end(&mut self, clock: Option<&dyn Clock>) {
         let Some(clock) = clock else { return };
         let now = clock.monotonic_ns();
@@ -41,7 +41,7 @@ impl Laps {
         (self.at, self.ended) = (now, self.ended + 1);
     }
 
-    /// All of them.
+    /// The total duration of all phases.
     pub fn total_ns(&self) -> Nanos {
         self.ns.iter().sum()
     }

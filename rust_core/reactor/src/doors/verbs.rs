@@ -1,6 +1,6 @@
-//! What the control plane wants of connections and of the core.
+//! Executes the control plane's commands on connections and on the core.
 //!
-//! What a verb names may have gone meanwhile: then it is nothing.
+//! A command whose target no longer exists is ignored.
 
 use phantom_base::{Error, Nanos};
 use phantom_node::control;
@@ -13,7 +13,7 @@ use crate::net::{ConnId, Net};
 use crate::traffic::{Event, LinkName, Peer, Verb};
 
 impl Doors {
-    /// Does what the control plane wants.
+    /// Executes a command from the control plane.
     pub(super) fn obey(&mut self, net: &mut dyn Net, verb: Verb, now: Nanos) {
         self.stirred = true;
         match verb {
@@ -109,7 +109,8 @@ impl Doors {
                 let tables = control::encode_bytes(&core.distributed_tables());
                 self.events.push_back(Event::Ended(token, tables));
             }
-            // What these refuse is in the status: who leads, and since when.
+            // Failures of these commands show in the status, as the leader and its
+            // start time.
             Verb::AddGroup(group) => _ = core.add_group(group),
             Verb::Campaign(groups) => drop(core.replication().campaign(&groups, true)),
             Verb::Role(token, name, from) => {
@@ -126,7 +127,7 @@ impl Doors {
         }
     }
 
-    /// Makes a connection a stream of a link, and the link up if it was its last.
+    /// Adds a connection to a link as a stream. The last stream brings the link up.
     fn adopt(
         &mut self,
         net: &mut dyn Net,

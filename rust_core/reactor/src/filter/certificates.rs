@@ -1,14 +1,15 @@
-//! Files of a node become what connections are made with.
+//! Builds the TLS configurations from a node's certificate files.
 //!
-//! A node has a certificate and its key, and the certificate of the authority that signed those of all
-//! nodes and clients of its cluster. It shows its certificate at the doors of clients and of peers, and
-//! to whom it dials.
+//! A node has a certificate, its key, and the certificate of the authority (CA) that signs all
+//! nodes and clients of the cluster. It presents its certificate on its listeners and when it
+//! dials.
 //!
-//! - Clients may come without a certificate; one that is shown must be the authority's. TLS 1.2 and 1.3.
-//! - Peers show theirs both ways: of the authority, of this cluster, and a node's. TLS 1.3.
-//! - Whether a node is the one that it says it is, is the control plane's to compare. Its address is
-//!   not compared: nodes come back elsewhere, and only nodes have a node's certificate.
-//! - No connection is resumed: each shows its certificate anew, and nothing is kept of one that ended.
+//! - A client certificate is optional, but must be signed by the CA. TLS 1.2 and 1.3.
+//! - Peers use mutual TLS 1.3, with node certificates of this CA and this cluster.
+//! - The control plane checks that a peer's name matches its certificate. Addresses are not
+//!   checked: nodes may restart elsewhere, and only nodes hold node certificates.
+//! - Session resumption is off: every connection presents its certificate, and no state outlives
+//!   it.
 
 use std::io;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ use super::{Identity, Tls, why};
 /// Contents of a node's files.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pem {
-    /// Its certificate, and those between it and the authority's.
+    /// The node's certificate, followed by any intermediate certificates.
     pub certificate: Vec<u8>,
     /// The key of its certificate.
     pub key: Vec<u8>,
@@ -45,11 +46,11 @@ pub struct Pem {
     pub authority: Vec<u8>,
 }
 
-/// What a node's connections are made with.
+/// The TLS configurations for a node's connections.
 #[derive(Debug)]
 pub struct Certificates {
     own: Identity,
-    /// What a client's proof is bound to that has seen the node's certificate.
+    /// The hash of the node's certificate, for SCRAM channel binding.
     end_point: Option<Vec<u8>>,
     time: Arc<Time>,
     clients: Arc<ServerConfig>,
@@ -59,7 +60,7 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// Reads the files of a node. Time, for what has expired, is the clock's.
+    /// Parses and validates a node's certificate files. Expiry is checked against `clock`.
     ///
     /// # Errors
     /// `F0000` if they are damaged, do not belong together, or would be refused by other nodes.
@@ -117,12 +118,12 @@ impl Certificates {
         Ok(Self { own, end_point, time, clients, operators, peers, dials })
     }
 
-    /// Whom the node's own certificate names.
+    /// The identity in the node's own certificate.
     pub fn own(&self) -> &Identity {
         &self.own
     }
 
-    /// How long the node's own certificate is good.
+    /// The time until the node's own certificate expires.
     pub fn left(&self) -> Duration {
         self.own.ends.saturating_sub(Duration::from_secs(self.time.now().as_secs()))
     }
@@ -133,7 +134,7 @@ impl Certificates {
         Tls::showing(connection, self.end_point.clone())
     }
 
-    /// The node's side of a connection of the admin door.
+    /// Creates the server side of TLS for an admin connection.
     pub fn operator_side(&self) -> Tls {
         Tls::new(ServerConnection::new(Arc::clone(&self.operators)).expect(CONFIGURED))
     }
@@ -145,7 +146,7 @@ impl Certificates {
 
     /// The node's side of a connection that it has dialled.
     pub fn dial_side(&self) -> Tls {
-        // It is neither said nor compared.
+        // The name is neither sent (SNI is off) nor verified.
         let name = ServerName::try_from("node").expect("it is a name");
         Tls::new(ClientConnection::new(Arc::clone(&self.dials), name).expect(CONFIGURED))
     }
@@ -201,12 +202,12 @@ impl TimeProvider for Time {
     }
 }
 
-/// Finds out whether somebody is a node of this cluster, whoever has dialled.
+/// Verifies that the other side is a node of this cluster, in either direction.
 #[derive(Clone, Debug)]
 struct Nodes {
     provider: Arc<CryptoProvider>,
     roots: Arc<RootCertStore>,
-    /// Of clients and of nodes: signed by the authority, for who dials.
+    /// Verifies that the CA signed a certificate for client authentication.
     dialler: Arc<dyn ClientCertVerifier>,
     own: Identity,
 }

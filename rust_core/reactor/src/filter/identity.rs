@@ -1,4 +1,4 @@
-//! Whom a certificate names, once it was found to be signed by the authority.
+//! The identity in a certificate whose signature has been verified.
 //!
 //! Nodes and clients have certificates of one authority. A node's says that it may be a server
 //! (extended key usage), a client's does not; so a client cannot pose as a node. The subject's common
@@ -25,7 +25,7 @@ use x509_cert::name::Name;
 
 use super::bad;
 
-/// Who somebody is, as the authority has it.
+/// The subject of a verified certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The node's name or the client's role.
@@ -34,15 +34,15 @@ pub struct Identity {
     pub cluster: String,
     /// It may be a server: it is a node.
     pub is_node: bool,
-    /// When the certificate ends, since the Unix epoch.
+    /// The certificate's expiry time, since the Unix epoch.
     pub ends: Duration,
 }
 
-/// What proofs of passwords are bound to for who is shown a certificate; nothing for one that was signed
-/// in a way that has no hash, on which two ends would not agree.
+/// The certificate's hash for SCRAM channel binding. `None` if its signature algorithm has no hash
+/// that both ends would agree on.
 ///
 /// # Errors
-/// `InvalidData` if it is none.
+/// `InvalidData` if the certificate is malformed.
 pub(super) fn end_point(certificate: &CertificateDer<'_>) -> io::Result<Option<Vec<u8>>> {
     let found: CertificateInner = CertificateInner::from_der(certificate)
         .map_err(|error| bad(format!("no certificate: {error}")))?;
@@ -59,10 +59,10 @@ pub(super) fn end_point(certificate: &CertificateDer<'_>) -> io::Result<Option<V
 }
 
 impl Identity {
-    /// Reads a certificate.
+    /// Extracts the identity from a certificate.
     ///
     /// # Errors
-    /// `InvalidData` if it is none, or names nobody.
+    /// `InvalidData` if the certificate is malformed or has no valid name.
     pub fn of(certificate: &CertificateDer<'_>) -> io::Result<Self> {
         let found: CertificateInner = CertificateInner::from_der(certificate)
             .map_err(|error| bad(format!("no certificate: {error}")))?;
@@ -80,7 +80,8 @@ impl Identity {
     }
 }
 
-/// The one value of an attribute of a name. Two of them name nobody: each reader would take its own.
+/// The single value of a name's attribute. Duplicates are refused, since parsers could pick
+/// different ones.
 fn text(name: &Name, attribute: ObjectIdentifier) -> io::Result<Option<String>> {
     let mut values = name.iter().filter(|it| it.oid == attribute);
     let Some(value) = values.next() else { return Ok(None) };

@@ -1,9 +1,9 @@
-//! The first bytes of a client, which say whether it encrypts.
+//! Protocol detection: a client's first bytes show whether it uses TLS.
 //!
-//! Clients ask before they begin (SSLRequest), or begin with TLS at once, as those of PostgreSQL 17 can
-//! (first byte 0x16). What is neither goes to the session as it came: a startup packet, a cancellation,
-//! or the question for another encryption (GSSENCRequest), which the session declines; then the client
-//! may ask for this one. Who speaks HTTP asks nothing.
+//! A client either sends an SSLRequest, or starts TLS directly (first byte 0x16), as PostgreSQL 17
+//! clients can. Anything else reaches the session unchanged: a startup packet, a cancel request, or
+//! a GSSENCRequest, which the session declines and an SSLRequest may follow. HTTP clients do not
+//! negotiate.
 
 use std::sync::Arc;
 
@@ -12,25 +12,25 @@ use super::{Certificates, Tls};
 /// SSLRequest and GSSENCRequest: length and code.
 pub(super) const SSL: [u8; 8] = [0, 0, 0, 8, 4, 0xd2, 0x16, 0x2f];
 pub(super) const GSS: [u8; 8] = [0, 0, 0, 8, 4, 0xd2, 0x16, 0x30];
-/// A record of a handshake of TLS begins so; a length of 369 MiB, if it were one of ours.
+/// The first byte of a TLS handshake record. As a length prefix it would mean 369 MiB.
 const TLS: u8 = 0x16;
 
-/// What a client has said.
+/// The result of protocol detection.
 #[derive(Debug)]
 pub enum Said {
-    /// Too little to know.
+    /// More bytes are needed.
     Nothing,
-    /// A question for an encryption that there is not; another may follow.
+    /// A request for an unsupported encryption; another request may follow.
     Question([u8; 8]),
-    /// It does not encrypt; what it has said until now.
+    /// The client uses plaintext; holds the bytes received so far.
     Plain(Vec<u8>),
-    /// It asks whether it may encrypt.
+    /// The client sent an SSLRequest.
     Encrypt(Box<Tls>),
-    /// It does; what it has said until now.
+    /// The client started TLS directly; holds the bytes received so far.
     Tls(Box<Tls>, Vec<u8>),
 }
 
-/// A client that has not said yet whether it encrypts.
+/// Protocol detection for a client that has not yet shown whether it uses TLS.
 #[derive(Debug)]
 pub struct Knock {
     heard: Vec<u8>,
@@ -47,7 +47,7 @@ impl Knock {
         Self { is_http: true, ..Self::new(certificates) }
     }
 
-    /// Takes its next bytes.
+    /// Examines the client's next bytes.
     pub fn hear(&mut self, bytes: &[u8]) -> Said {
         if self.is_http {
             return match bytes.first() {
@@ -64,8 +64,8 @@ impl Knock {
             tls.must_name_protocol();
             return Said::Tls(tls, std::mem::take(&mut self.heard));
         }
-        // Bytes behind the question come from somebody who did not wait for the answer: the session
-        // refuses both together.
+        // If bytes follow the request, the client did not wait for the reply. They pass through
+        // together, and the session refuses them.
         if self.heard == SSL {
             return Said::Encrypt(self.tls());
         }

@@ -1,20 +1,19 @@
-//! What stands between the bytes of the wire and those that a session or a link reads: nothing, or TLS.
+//! The layer between wire bytes and the plaintext of a session or link: nothing, or TLS.
 //!
-//! A filter is a machine of bytes: it takes what came from the wire and gives plain bytes and answers
-//! of its own; it takes plain bytes and gives what the wire is to carry. It knows no socket, so that a
-//! test can cut its bytes anywhere, and whoever owns the socket need not know which filter there is.
+//! A filter is a sans-IO state machine. It turns wire bytes into plaintext and replies of its own,
+//! and plaintext into wire bytes. Tests can therefore split its input anywhere, and the socket's
+//! owner need not know which filter is in use.
 //!
-//! - Bytes that are said before a handshake is done wait in the filter, and are sent after it.
-//! - An end of the wire that the other side did not announce inside of TLS is a broken connection:
-//!   anybody on the way can end the wire.
-//! - Plain bytes behind a question for encryption end the connection: they were not encrypted, and
-//!   must not be read as if they had been (CVE-2021-23214).
+//! - Plaintext written during the handshake is buffered, and sent afterwards.
+//! - EOF without TLS `close_notify` is an error: anyone on the path can close a connection.
+//! - Plaintext that follows an SSLRequest closes the connection. It must not be mistaken for
+//!   encrypted input (CVE-2021-23214).
 //!
 //! ```text
-//! knock          the first bytes of a client, which say whether it encrypts
+//! knock          protocol detection from a client's first bytes
 //! tls            one encrypted connection
-//! certificates   files of a node become what connections are made with
-//! identity       whom a certificate names
+//! certificates   TLS configurations from a node's files
+//! identity       the identity in a certificate
 //! ```
 
 mod certificates;
@@ -31,25 +30,25 @@ use knock::{Knock, Said};
 use rustls::AlertDescription;
 pub use tls::Tls;
 
-/// What a connection's bytes go through.
+/// The transformation between a connection's wire bytes and its plaintext.
 #[derive(Debug, Default)]
 pub enum Filter {
-    /// They are what is read and said.
+    /// No encryption.
     #[default]
     Plain,
-    /// A client has not said yet whether it encrypts.
+    /// Protocol detection: the client has not yet shown whether it uses TLS.
     Knock(Knock),
-    /// They are encrypted, or will be once the handshake is done.
+    /// TLS, possibly still in its handshake.
     Tls(Box<Tls>),
 }
 
 impl Filter {
-    /// A client at a door with certificates.
+    /// A filter for a PostgreSQL client, which may or may not choose TLS.
     pub fn knock(certificates: &Arc<Certificates>) -> Self {
         Self::Knock(Knock::new(certificates))
     }
 
-    /// The same who speaks HTTP: with TLS from its first byte, or without.
+    /// A filter for an HTTP client, which uses TLS from its first byte or not at all.
     pub fn http(certificates: &Arc<Certificates>) -> Self {
         Self::Knock(Knock::http(certificates))
     }
@@ -59,19 +58,19 @@ impl Filter {
         Self::Tls(Box::new(tls))
     }
 
-    /// Appends what is said before anything was heard: the first words of who dials.
+    /// Appends the bytes to send before any input: the dialling side's TLS hello.
     pub fn begin(&mut self, wire_out: &mut Vec<u8>) {
         if let Self::Tls(tls) = self {
             tls.begin(wire_out);
         }
     }
 
-    /// Whether what is said differs from what the wire carries.
+    /// Whether output is encrypted.
     pub fn is_encrypted(&self) -> bool {
         matches!(self, Self::Tls(_))
     }
 
-    /// Whether what comes next may be dear: it is part of a handshake, or may be.
+    /// Whether the next input may need expensive handshake work.
     pub fn is_shaking_hands(&self) -> bool {
         match self {
             Self::Plain => false,
@@ -80,22 +79,22 @@ impl Filter {
         }
     }
 
-    /// Whether it is a handshake that this node has begun.
+    /// Whether a handshake that this node started is in progress.
     pub fn is_dialling(&self) -> bool {
         matches!(self, Self::Tls(tls) if tls.is_dialling())
     }
 
-    /// Whether the wire carries what is read and said.
+    /// Whether the connection is known to be unencrypted.
     pub fn is_plain(&self) -> bool {
         matches!(self, Self::Plain)
     }
 
-    /// Whether the other side has said inside of TLS that nothing follows.
+    /// Whether the other side has sent TLS `close_notify`.
     pub fn has_ended(&self) -> bool {
         matches!(self, Self::Tls(tls) if tls.has_ended())
     }
 
-    /// Whether something was said that has not become bytes of the wire.
+    /// Whether plaintext is buffered until the handshake completes.
     pub fn holds(&self) -> bool {
         matches!(self, Self::Tls(tls) if tls.holds())
     }
@@ -108,11 +107,11 @@ impl Filter {
         }
     }
 
-    /// Takes bytes of the wire. Plain ones are appended to `plain`, answers to `wire_out`, which are
-    /// to be sent in any case: they tell the other side what was wrong.
+    /// Processes wire bytes, appending plaintext to `plain` and replies to `wire_out`. Send the
+    /// replies even after an error: they carry the TLS alert.
     ///
     /// # Errors
-    /// `InvalidData` if the other side does not speak as it must, or is not who it must be.
+    /// `InvalidData` for a protocol violation or a rejected certificate.
     pub fn receive(
         &mut self,
         wire: &[u8],
@@ -143,10 +142,10 @@ impl Filter {
         Ok(())
     }
 
-    /// Takes the end of the wire.
+    /// Handles EOF on the socket.
     ///
     /// # Errors
-    /// `UnexpectedEof` if it was not announced inside of TLS.
+    /// `UnexpectedEof` if a TLS connection ends without `close_notify`.
     pub fn end(&self) -> io::Result<()> {
         match self {
             Self::Tls(tls) if !tls.has_ended() => {
@@ -157,7 +156,7 @@ impl Filter {
         }
     }
 
-    /// Takes plain bytes to be said.
+    /// Converts outgoing plaintext to wire bytes.
     pub fn say(&mut self, plain: &[u8], wire_out: &mut Vec<u8>) {
         match self {
             Self::Plain | Self::Knock(_) => wire_out.extend_from_slice(plain),
@@ -165,7 +164,7 @@ impl Filter {
         }
     }
 
-    /// Says that nothing follows.
+    /// Appends TLS `close_notify`, if the connection is encrypted.
     pub fn finish(&mut self, wire_out: &mut Vec<u8>) {
         if let Self::Tls(tls) = self {
             tls.finish(wire_out);
@@ -177,7 +176,7 @@ fn bad(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// What went wrong, for people.
+/// A readable description of a TLS error.
 fn why(error: &rustls::Error) -> String {
     use rustls::{CertificateError, Error};
     let certificate = match error {
@@ -208,7 +207,7 @@ fn why(error: &rustls::Error) -> String {
     }
 }
 
-/// What the other side says is wrong with us.
+/// A readable description of the other side's TLS alert.
 fn refusal(alert: AlertDescription) -> String {
     let why = match alert {
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {

@@ -1,4 +1,4 @@
-//! Two sides over pipes of memory, whose bytes are cut at every place.
+//! Tests of two filters joined by in-memory pipes, with the bytes split at every position.
 
 use std::sync::Arc;
 
@@ -315,7 +315,8 @@ fn what_is_plain_goes_on_as_it_came() {
     let own = node(&Authority::new(), "n1");
     let startup = b"\0\0\0\x13\0\x03\0\0user\0alice\0\0";
     let cancel = b"\0\0\0\x10\x04\xd2\x16\x2e\0\0\0\x01\0\0\0\x02";
-    // Who says more than the question does not wait for the answer, and is the session's to refuse.
+    // If bytes follow the request, the client did not wait for the reply, and the session refuses
+    // it.
     let hasty = [&knock::SSL[..], startup].concat();
     for said in [&startup[..], cancel, &hasty] {
         for piece in [9, 100] {

@@ -1,7 +1,7 @@
-//! One encrypted connection: `rustls` with its buffers emptied at each step.
+//! One TLS connection: `rustls`, with its buffers drained after every step.
 //!
-//! Idle it holds the keys and one small buffer. The cryptography of a handshake runs where the bytes
-//! come in; docs/internals/reactor.md says what that costs.
+//! An idle connection holds only its keys and one small buffer. Handshake cryptography runs on the
+//! reactor thread; docs/internals/reactor.md gives the cost.
 
 use std::io;
 
@@ -9,18 +9,18 @@ use rustls::{Connection, ConnectionCommon, SideData};
 
 use super::{Identity, bad, why};
 
-/// The name of PostgreSQL's protocol, which who begins with TLS must say (ALPN).
+/// The ALPN name of PostgreSQL's protocol, which direct TLS clients must offer.
 pub const POSTGRESQL: &[u8] = b"postgresql";
 
 /// An encrypted connection, from its first byte on.
 #[derive(Debug)]
 pub struct Tls {
     connection: Connection,
-    /// Said before the handshake was done.
+    /// Plaintext written before the handshake completed.
     held: Vec<u8>,
     /// Who the other side is, once the handshake is done and if it has a certificate.
     other: Option<Identity>,
-    /// A hash of the certificate that this side shows, if proofs can be bound to it.
+    /// The hash of this side's certificate, if it supports channel binding.
     end_point: Option<Vec<u8>>,
     phase: Phase,
     must_name_protocol: bool,
@@ -36,10 +36,10 @@ enum Phase {
 }
 
 impl Tls {
-    /// Either side's, before its first byte.
+    /// Wraps a new client or server connection.
     pub fn new(connection: impl Into<Connection>) -> Self {
         let mut connection = connection.into();
-        // What is said is taken at once, and was bounded before.
+        // Output is drained at once, and the caller has already bounded it.
         connection.set_buffer_limit(None);
         Self {
             connection,
@@ -52,23 +52,22 @@ impl Tls {
         }
     }
 
-    /// The node's side of a client's, before its first byte, with a hash of the certificate that it shows.
+    /// Wraps a new server connection, with its certificate's hash for channel binding.
     pub(super) fn showing(connection: impl Into<Connection>, end_point: Option<Vec<u8>>) -> Self {
         Self { end_point, ..Self::new(connection) }
     }
 
-    /// What a client's proof of its password is bound to.
+    /// The certificate hash for SCRAM channel binding.
     pub fn end_point(&self) -> Option<&[u8]> {
         self.end_point.as_deref()
     }
 
-    /// The handshake fails unless the other side names PostgreSQL's protocol: a browser that was led
-    /// here must not be taken for a client.
+    /// Requires PostgreSQL's ALPN name, so that a redirected browser is not mistaken for a client.
     pub(super) fn must_name_protocol(&mut self) {
         self.must_name_protocol = true;
     }
 
-    /// Whether the handshake is done and something may be said.
+    /// Whether the handshake is complete and the write side is still open.
     pub fn is_open(&self) -> bool {
         self.phase == Phase::Open
     }
@@ -78,27 +77,27 @@ impl Tls {
         self.phase == Phase::Handshaking
     }
 
-    /// Whether it is not, and this side has begun it.
+    /// Whether a handshake that this side started is in progress.
     pub fn is_dialling(&self) -> bool {
         self.is_shaking_hands() && matches!(self.connection, Connection::Client(_))
     }
 
-    /// Who the other side is; nobody before the handshake is done, or without a certificate.
+    /// The other side's identity; `None` during the handshake or without a certificate.
     pub fn other(&self) -> Option<&Identity> {
         self.other.as_ref()
     }
 
-    /// Whether the other side has said that nothing follows.
+    /// Whether the other side has sent `close_notify`.
     pub fn has_ended(&self) -> bool {
         self.has_ended
     }
 
-    /// Whether something waits for the end of the handshake.
+    /// Whether plaintext is buffered until the handshake completes.
     pub fn holds(&self) -> bool {
         !self.held.is_empty()
     }
 
-    /// What is said by itself: the first words of who dials.
+    /// Appends the dialling side's TLS hello.
     pub fn begin(&mut self, wire_out: &mut Vec<u8>) {
         drain(&mut self.connection, wire_out);
     }
@@ -127,7 +126,7 @@ impl Tls {
         };
         drain(&mut self.connection, wire_out);
         if opened.is_err() {
-            // Nothing is read of who turned out to be nobody.
+            // Discard plaintext from a peer that failed validation.
             plain.truncate(before);
         }
         opened?;
@@ -138,7 +137,7 @@ impl Tls {
         Ok(())
     }
 
-    /// Looks who is there once the handshake is done.
+    /// Validates the other side once the handshake is complete.
     fn open(&mut self) -> io::Result<()> {
         if self.phase != Phase::Handshaking || self.connection.is_handshaking() {
             return Ok(());
@@ -152,7 +151,7 @@ impl Tls {
         Ok(())
     }
 
-    /// Takes plain bytes to be said.
+    /// Encrypts outgoing plaintext, or buffers it during the handshake.
     pub fn say(&mut self, plain: &[u8], wire_out: &mut Vec<u8>) {
         use std::io::Write;
         match self.phase {
@@ -165,7 +164,7 @@ impl Tls {
         }
     }
 
-    /// Says that nothing follows.
+    /// Appends `close_notify`.
     pub fn finish(&mut self, wire_out: &mut Vec<u8>) {
         if self.phase != Phase::Finished {
             self.phase = Phase::Finished;
@@ -176,7 +175,7 @@ impl Tls {
     }
 }
 
-/// Reads all of `wire`; whether the other side has said that nothing follows.
+/// Processes all of `wire`; returns whether the other side has sent `close_notify`.
 fn hear<S: SideData>(
     connection: &mut ConnectionCommon<S>,
     mut wire: &[u8],

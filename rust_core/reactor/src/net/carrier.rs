@@ -1,9 +1,9 @@
-//! A thread that sends answers while the reactor makes others.
+//! The sender thread, which sends responses while the reactor produces more.
 //!
-//! Sending is a third of what a statement by key costs a node: the kernel carries a packet as far as it
-//! can within the call. So while many answers leave in each turn they go by here, in loads that are worth
-//! waking somebody for. A socket stays open until its bytes have left, whatever has become of the connection
-//! meanwhile.
+//! Sending is a third of a node's cost for a point query, because the kernel carries a packet as
+//! far as it can within the system call. While turns produce many responses, they go to this thread
+//! in batches large enough to justify a wake-up. A socket stays open until its bytes are sent, even
+//! if the connection has been closed meanwhile.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 
@@ -14,7 +14,8 @@ use phantom_node::runtime::Bell;
 use super::ConnId;
 use super::real::Socket;
 
-/// So many answers in a turn are many. Of fewer the reactor has sent the last one before somebody is awake.
+/// The responses per turn that activate the sender thread. The reactor sends fewer than this faster
+/// than the thread wakes up.
 const MANY: usize = 16;
 /// Answers that are handed over together.
 const LOAD: usize = 12;
@@ -28,16 +29,16 @@ struct Parcel {
     bytes: Vec<u8>,
 }
 
-/// What has been sent, and what is left of it.
+/// The finished sends, each with its unsent bytes.
 type Sent = Arc<Mutex<Vec<(ConnId, Vec<u8>)>>>;
 
-/// The reactor's end of the thread, which ends with it.
+/// The reactor's handle to the sender thread, which exits when this is dropped.
 pub struct Carrier {
     loads: Sender<Vec<Parcel>>,
     load: Vec<Parcel>,
     /// Answers of this turn, whoever sends them.
     answers: usize,
-    /// The last turn had many.
+    /// Whether the last turn had at least `MANY` responses.
     is_wanted: bool,
     sent: Sent,
     bell: Bell,
@@ -56,12 +57,12 @@ impl Carrier {
         Ok(Self { loads, load: Vec::new(), answers: 0, is_wanted: false, sent, bell })
     }
 
-    /// Rung when something has been sent.
+    /// The waker that fires when a batch has been sent.
     pub fn bell(&self) -> &Bell {
         &self.bell
     }
 
-    /// Takes an answer, or gives it back to be sent at once.
+    /// Queues a response for the sender thread, or returns it for the caller to send.
     pub fn take(
         &mut self,
         conn: ConnId,
@@ -79,7 +80,7 @@ impl Carrier {
         Ok(())
     }
 
-    /// The turn is over: what has been taken leaves. How many answers it had, whoever sends them.
+    /// Submits the partial batch, and returns the number of responses offered in this turn.
     pub fn end_turn(&mut self) -> usize {
         self.is_wanted = self.answers >= MANY;
         if !self.load.is_empty() {
@@ -93,7 +94,7 @@ impl Carrier {
         self.loads.send(load).expect("the thread ends after this");
     }
 
-    /// What has been sent since the last time, each with what is left.
+    /// Takes the sends finished since the last call, each with its unsent bytes.
     pub fn sent(&self) -> Vec<(ConnId, Vec<u8>)> {
         if self.bell.hush() { std::mem::take(&mut self.sent.lock()) } else { Vec::new() }
     }
@@ -108,7 +109,7 @@ fn carry(loads: &Receiver<Vec<Parcel>>, sent: &Sent, bell: &Bell) {
 }
 
 impl Parcel {
-    /// Sends what there is room for. An error is left to the reactor: it will meet it too.
+    /// Sends as much as the socket accepts. Errors are ignored: the reactor will hit them too.
     fn send(mut self) -> (ConnId, Vec<u8>) {
         let count = self.socket.send(&self.bytes).unwrap_or(0);
         self.bytes.drain(..count);
@@ -127,7 +128,7 @@ mod tests {
     use super::*;
     use crate::slots::Slots;
 
-    /// A carrier that is wanted, and connections with the other ends of their sockets.
+    /// An active sender thread, and connections with the other ends of their sockets.
     fn busy(connections: usize) -> (Carrier, Vec<(ConnId, Arc<Socket>, net::UnixStream)>) {
         let mut carrier = Carrier::new(&RealSpawner).unwrap();
         let mut slots = Slots::default();

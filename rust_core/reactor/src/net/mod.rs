@@ -1,12 +1,12 @@
-//! What the doors need of a network: sockets that never wait, and a word when one may be used again.
+//! The reactor's network interface: non-blocking sockets and readiness events.
 //!
-//! Readiness is told once for each change, as by an edge-triggered queue of the kernel. It stands
-//! until a call answers `WouldBlock`; then the next word comes when something has changed.
+//! Readiness is edge-triggered. A socket counts as ready until a call returns `WouldBlock`, and the
+//! next event comes when its state changes.
 //!
 //! ```text
-//! real    sockets of the machine; the one file that names `mio`
-//! carrier a thread that sends answers while the reactor makes others
-//! sim     a network in one process, with a seed that draws delays, short writes, cuts and resets
+//! real    operating system sockets; the only file that names `mio`
+//! carrier the sender thread
+//! sim     an in-process network with seeded delays, short writes, partitions and resets
 //! ```
 
 mod carrier;
@@ -19,40 +19,39 @@ use rustix::io::Errno;
 
 pub use crate::slots::ConnId;
 
-/// A listening socket, by its place among those that the reactor was given.
+/// The index of a listener, in the order of registration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ListenerId(pub u32);
 
-/// A socket may be used again.
+/// A readiness event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ready {
-    /// Somebody waits to be accepted.
+    /// A listener has pending connections.
     Accept(ListenerId),
-    /// A connection has bytes, an end or an error to be read, or room for bytes.
+    /// A connection has become readable or writable, or has closed or failed.
     Conn {
-        /// Which.
+        /// The connection.
         conn: ConnId,
-        /// Reading answers something.
+        /// A read will return data, EOF or an error.
         readable: bool,
-        /// Writing does; a dialled connection is up, or has failed.
+        /// A write will not block. For a dialled connection, connecting has succeeded or failed.
         writable: bool,
-        /// The other side has said all, or has gone: reading comes to an end, and no other word
-        /// comes for it.
+        /// The other side has closed. Reads will reach EOF without a further event.
         ended: bool,
     },
-    /// What was handed over of a connection has been sent, as far as there was room.
+    /// The sender thread has sent as much of the handed-over bytes as the socket accepted.
     Sent(ConnId),
 }
 
-/// Why nobody could be accepted.
+/// The kind of an `accept` error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hitch {
-    /// That client left, a firewall refused it, or its network failed before it was taken: Linux
-    /// hands such an error on as the door's.
+    /// One pending connection failed: the client left, a firewall refused it, or its network went
+    /// down. Linux reports such errors on the listener.
     OneClient,
     /// Descriptors or memory are short for a moment.
     Shortage,
-    /// The door takes nobody any more.
+    /// The listener can accept no more connections.
     Broken,
 }
 
@@ -84,46 +83,46 @@ impl Hitch {
 
 /// The sockets of one node. No call waits.
 pub trait Net {
-    /// Takes the next of those who wait, and says from where it comes.
+    /// Accepts a pending connection, and returns it with its remote address.
     ///
     /// # Errors
-    /// `WouldBlock` if nobody waits; else as the system says.
+    /// `WouldBlock` if none is pending; otherwise those of the operating system.
     fn accept(&mut self, listener: ListenerId) -> io::Result<(ConnId, String)>;
 
-    /// Begins to connect; the connection's first word says that it is up, or has failed.
+    /// Starts connecting. The connection's first event signals success or failure.
     ///
     /// # Errors
-    /// If it is plain at once that nobody is there.
+    /// If connecting fails immediately.
     fn dial(&mut self, to: &str) -> io::Result<ConnId>;
 
-    /// Reads what is there, at most `into`; 0 is the end.
+    /// Reads available bytes into `into`; 0 means EOF.
     ///
     /// # Errors
     /// `WouldBlock` if nothing is there yet.
     fn recv(&mut self, conn: ConnId, into: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes what there is room for; how much.
+    /// Writes as much as the socket accepts; returns the byte count.
     ///
     /// # Errors
-    /// `WouldBlock` if there is none.
+    /// `WouldBlock` if the send buffer is full.
     fn send(&mut self, conn: ConnId, from: &[u8]) -> io::Result<usize>;
 
-    /// Takes bytes that somebody else sends meanwhile, where that is worth it. Nothing may be sent on the
-    /// connection until `Ready::Sent`; what is left of them is taken back then.
+    /// Offers bytes to the sender thread. If it accepts, the caller must not send on the connection
+    /// until `Ready::Sent`, and then calls `take_back`.
     ///
     /// # Errors
-    /// The bytes, where it is not: they are to be sent as others are.
+    /// Returns the bytes if the caller should send them itself.
     fn hand_over(&mut self, conn: ConnId, bytes: Vec<u8>) -> Result<(), Vec<u8>>;
 
-    /// What there was no room for of the bytes that were handed over.
+    /// Returns the handed-over bytes that the socket did not accept.
     fn take_back(&mut self, conn: ConnId) -> Vec<u8>;
 
-    /// Says that no more bytes follow.
+    /// Shuts down the write side.
     fn finish(&mut self, conn: ConnId);
 
-    /// Closes a connection; no word of it follows.
+    /// Closes a connection. No further events are reported for it.
     fn close(&mut self, conn: ConnId);
 
-    /// Closes a listening socket: who waits is refused, and so is who comes.
+    /// Closes a listener, refusing pending and future connections.
     fn close_listener(&mut self, listener: ListenerId);
 }

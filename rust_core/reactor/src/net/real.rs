@@ -1,4 +1,4 @@
-//! Sockets of the machine: the one file that names `mio`.
+//! Operating system sockets. This is the only file that names `mio`.
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -17,16 +17,16 @@ use super::carrier::Carrier;
 use super::{ConnId, ListenerId, Net, Ready};
 use crate::slots::Slots;
 
-/// How many words are taken from the kernel at once.
+/// The most readiness events taken from the kernel at once.
 const EVENTS: usize = 1024;
-/// When a silent connection is asked for a sign of life, how often then, and how often in vain: a
-/// peer whose machine has gone is found out within a minute and a half.
+/// TCP keepalive: idle time, probe interval and probe count. A dead peer is detected within 90
+/// seconds.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(10);
 const KEEPALIVE_PROBES: u32 = 3;
 const NO_TIME: Option<Duration> = Some(Duration::ZERO);
 
-/// The workers' bell.
+/// The token of all wakers.
 const BELL: Token = Token(usize::MAX);
 /// Listeners are counted down from here, connections up from 0.
 const LISTENERS: usize = usize::MAX / 2;
@@ -71,10 +71,10 @@ impl Socket {
         }
     }
 
-    /// Writes what there is room for.
+    /// Writes as much as the socket accepts.
     ///
     /// # Errors
-    /// `WouldBlock` if there is none.
+    /// `WouldBlock` if the send buffer is full.
     pub fn send(&self, from: &[u8]) -> io::Result<usize> {
         match self {
             Self::Tcp(stream) => (&*stream).write(from),
@@ -99,7 +99,7 @@ pub struct RealNet {
 }
 
 impl RealNet {
-    /// No sockets yet, and a thread that helps to send.
+    /// Starts without sockets, and spawns the sender thread.
     ///
     /// # Errors
     /// If the process may open no more descriptors.
@@ -115,20 +115,20 @@ impl RealNet {
         Ok(net)
     }
 
-    /// Wakes whenever a descriptor is written to. Nobody needs to read it: what is told here is that
-    /// something came, not that something is there.
+    /// Ends `wait` whenever the descriptor is written to. This is edge-triggered, so the descriptor
+    /// need not be read.
     ///
     /// # Errors
-    /// As the system says.
+    /// Those of the operating system.
     pub fn watch(&self, bell: BorrowedFd<'_>) -> io::Result<()> {
         let fd: RawFd = bell.as_raw_fd();
         self.poll.registry().register(&mut SourceFd(&fd), BELL, Interest::READABLE)
     }
 
-    /// Takes a listening socket, of TCP or of a path.
+    /// Registers a listening TCP or Unix socket.
     ///
     /// # Errors
-    /// As the system says; `InvalidInput` for a socket that is neither.
+    /// Those of the operating system; `InvalidInput` for any other kind of socket.
     pub fn listen(&mut self, socket: OwnedFd) -> io::Result<ListenerId> {
         let id = ListenerId(u32::try_from(self.listeners.len()).expect("a handful of doors"));
         rustix::io::ioctl_fionbio(&socket, true)?;
@@ -148,15 +148,15 @@ impl RealNet {
         Ok(id)
     }
 
-    /// The turn is over; whether clients were answered in it.
+    /// Ends the turn; returns whether it produced responses for clients.
     pub fn end_turn(&mut self) -> bool {
         self.carrier.end_turn() > 0
     }
 
-    /// Waits for a word, at most so long; a bell's is none, but ends the wait.
+    /// Waits up to `at_most` for readiness events. A waker ends the wait without an event.
     ///
     /// # Errors
-    /// As the system says.
+    /// Those of the operating system.
     pub fn wait(&mut self, at_most: Option<Duration>, into: &mut Vec<Ready>) -> io::Result<()> {
         let lies = at_most != Some(Duration::ZERO) && self.carrier.bell().lie_down();
         let polled = self.poll.poll(&mut self.events, if lies { at_most } else { NO_TIME });
@@ -210,7 +210,7 @@ impl RealNet {
     }
 }
 
-/// Answers leave at once, and a peer that is gone is found out.
+/// Disables Nagle's algorithm and enables keepalive.
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let fd = stream.as_fd();
@@ -228,7 +228,8 @@ impl Net for RealNet {
             None => return Err(io::ErrorKind::WouldBlock.into()),
             Some(Listener::Tcp(listener)) => {
                 let (stream, from) = listener.accept()?;
-                // A client that has gone again is no error of the door's; reading will tell.
+                // A client that has already left is not a listener error; the first read reports
+                // it.
                 drop(prepare(&stream));
                 (Socket::Tcp(stream), from.to_string())
             }
@@ -241,7 +242,7 @@ impl Net for RealNet {
     }
 
     fn dial(&mut self, to: &str) -> io::Result<ConnId> {
-        // Names are looked up before: that waits.
+        // The caller resolves host names, because that blocks.
         let to: SocketAddr = to.parse().map_err(|_| {
             io::Error::new(io::ErrorKind::InvalidInput, format!("{to} is no numeric address"))
         })?;

@@ -1,14 +1,12 @@
-//! A network in one process: the same calls as of the machine's sockets, on a clock that the test
-//! moves, with trouble that a seed draws.
+//! A simulated network, with a clock that the test advances and faults drawn from a seed.
 //!
-//! A connection is two *ways*, one from each side. Bytes leave as packets, arrive after a delay and in
-//! their order, and wait until they are read; a way has room for so many, then its sender is told
-//! `WouldBlock`. What TCP does not do is not done here either: nothing is lost of a connection that
-//! stays, and nothing comes twice. What it does do is drawn: writes and reads cut short, `WouldBlock`
-//! where there is something after all, words that mean nothing, delays, resets, hosts that are
-//! silent. Bits flip only where a test asks for it.
+//! A connection has one `Way` per direction. Bytes travel as packets, arrive in order after a
+//! delay, and are buffered until read. When the buffer is full, the sender gets `WouldBlock`. As
+//! with TCP, a live connection never loses or duplicates bytes. The faults are short reads and
+//! writes, spurious `WouldBlock` and readiness events, delays, resets and silent hosts. Bits flip
+//! only if a test asks for it.
 //!
-//! Cut ways keep their packets, as TCP does by sending them again; they arrive when the way is mended.
+//! Packets are held during a partition and arrive once it heals, like TCP retransmissions.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -23,20 +21,20 @@ use crate::slots::Slots;
 /// Bytes that one way holds between its sender and its reader.
 const WAY_BYTES: usize = 256 << 10;
 
-/// How often each kind of trouble comes: one in so many; 0 is never.
+/// Fault rates, each as one in n; 0 means never.
 #[derive(Clone, Copy, Debug)]
 pub struct SimTrouble {
     /// A read or a write takes fewer bytes than it could.
     pub short: u64,
-    /// A call answers `WouldBlock` although there is something, and the word comes again.
+    /// A call returns a spurious `WouldBlock`, followed by a new readiness event.
     pub again: u64,
     /// A packet between nodes takes 20 times as long.
     pub slow: u64,
     /// A packet between nodes has a bit flipped.
     pub flip: u64,
-    /// Somebody else sends an answer, by the next turn.
+    /// A response goes to the simulated sender thread, which sends it by the next turn.
     pub carried: u64,
-    /// Nodes are the hosts of a lower number; the others are their clients', close to all of them.
+    /// Hosts below this number are nodes. The others are clients, whose packets have no delay.
     pub nodes: usize,
     /// How long a packet between nodes takes at most.
     pub delay_max: Nanos,
@@ -67,7 +65,7 @@ struct Way {
     arrived: VecDeque<u8>,
     /// Bytes that were sent and not read.
     held: usize,
-    /// Its sender was told that there is no room.
+    /// The sender got `WouldBlock`, and awaits a writable event.
     is_blocked: bool,
     /// Nothing follows what has arrived.
     has_ended: bool,
@@ -88,7 +86,7 @@ struct Line {
     was_reset: bool,
 }
 
-/// How far a connection is at the door that it was dialled to.
+/// A connection's progress at the listener that it dialled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Entry {
     /// It is under way.
@@ -116,10 +114,10 @@ struct Listener {
 struct Host {
     listeners: Vec<Option<Listener>>,
     ends: Slots<End>,
-    /// What it has not been told: reading, writing, an end.
+    /// Pending readiness events: readable, writable, ended.
     words: Map<ConnId, [bool; 3]>,
     accepts: Set<ListenerId>,
-    /// What somebody else is to send, and what came back of it.
+    /// Bytes handed to the simulated sender thread, and those that it returned.
     carried: Map<ConnId, Vec<u8>>,
     returned: Map<ConnId, Vec<u8>>,
     /// It has power. What is sent to one without stays under way.
@@ -136,11 +134,11 @@ struct Fabric {
     trouble: SimTrouble,
 }
 
-/// The network. Clones are the same.
+/// The simulated network. Clones share it.
 #[derive(Clone)]
 pub struct SimNet(Rc<RefCell<Fabric>>);
 
-/// One host's sockets. Clones are the same.
+/// One host's sockets. Clones share them.
 #[derive(Clone)]
 pub struct SimSockets {
     fabric: Rc<RefCell<Fabric>>,
@@ -233,7 +231,8 @@ impl Fabric {
         let entry = self.lines.get(&line).expect("it has a packet").entry;
         let is_outside = side == 0 && entry == Entry::Waiting;
         if reader.1.is_none() && !is_outside {
-            // Nobody is there any more: whoever sent it is told so, unless it said so itself.
+            // The receiver has closed. Reply with a reset, unless the packet itself ends the
+            // connection.
             if !matches!(packet, Packet::Reset | Packet::End) && self.end_of(line, side).1.is_some()
             {
                 self.send(line, 1 - side, Packet::Reset);
@@ -259,7 +258,7 @@ impl Fabric {
         }
     }
 
-    /// Somebody wants a connection to a port of a host.
+    /// Handles a connection request for a host's port.
     fn knock(&mut self, line: usize, host: usize, port: u16) {
         let listeners = &mut self.hosts[host].listeners;
         let open =
@@ -272,7 +271,7 @@ impl Fabric {
         self.send(line, 1, Packet::Opened);
     }
 
-    /// Who waits at a door is refused.
+    /// Refuses a connection in a listener's backlog.
     fn turn_away(&mut self, line: usize) {
         self.lines.get_mut(&line).expect("it waits").entry = Entry::Over;
         self.send(line, 1, Packet::Reset);
@@ -295,7 +294,7 @@ impl Fabric {
 }
 
 impl SimNet {
-    /// A network of so many hosts, all with power, none with a door.
+    /// Creates a network of `hosts` running hosts without listeners.
     pub fn new(seed: u64, hosts: usize) -> Self {
         let host = |_| Host { is_up: true, ..Host::default() };
         Self(Rc::new(RefCell::new(Fabric {
@@ -314,12 +313,12 @@ impl SimNet {
         SimSockets { fabric: Rc::clone(&self.0), host }
     }
 
-    /// What goes wrong from now on.
+    /// Sets the fault rates.
     pub fn set_trouble(&self, trouble: SimTrouble) {
         self.0.borrow_mut().trouble = trouble;
     }
 
-    /// It is so late now.
+    /// Advances the clock, and delivers the packets that are due.
     pub fn pass(&self, now: Nanos) {
         let mut fabric = self.0.borrow_mut();
         assert!(now >= fabric.now, "time does not go back");
@@ -327,17 +326,17 @@ impl SimNet {
         fabric.deliver();
     }
 
-    /// Nothing arrives that one host sends to another, until it is mended.
+    /// Holds back packets from one host to another, until `mend_all`.
     pub fn cut(&self, from: usize, to: usize) {
         self.0.borrow_mut().cut.insert((from, to));
     }
 
-    /// Everything arrives again.
+    /// Heals all partitions.
     pub fn mend_all(&self) {
         self.0.borrow_mut().cut.clear();
     }
 
-    /// Nothing arrives any more that a host sends on a connection, or all of it again.
+    /// Holds back or releases the packets that a host sends on one connection.
     pub fn keep(&self, host: usize, conn: ConnId, is_kept: bool) {
         let mut fabric = self.0.borrow_mut();
         if let Ok(End { line, side }) = fabric.end(host, conn) {
@@ -345,7 +344,7 @@ impl SimNet {
         }
     }
 
-    /// Every connection between two hosts breaks; both notice.
+    /// Resets every connection between two hosts, at both ends.
     pub fn reset(&self, a: usize, b: usize) {
         let mut fabric = self.0.borrow_mut();
         let between = |line: &Line| line.hosts == [a, b] || line.hosts == [b, a];
@@ -356,8 +355,8 @@ impl SimNet {
         }
     }
 
-    /// A host's process ends: its connections are reset after a while. Or its power goes: then nobody
-    /// hears of it, and who writes to it is told when it is back.
+    /// Crashes a host. With `has_power`, only the process dies, and its connections are reset after
+    /// a delay. Without it, the host goes silent, and senders get a reset once it is back.
     pub fn crash(&self, host: usize, has_power: bool) {
         let mut fabric = self.0.borrow_mut();
         let gone = std::mem::take(&mut fabric.hosts[host]);
@@ -369,7 +368,7 @@ impl SimNet {
                 fabric.send(end.line, end.side, Packet::Reset);
             }
         }
-        // Who waits at a door was let in by the system, not by the process.
+        // Connections in the backlog belong to the kernel, not to the process.
         for line in gone.listeners.into_iter().flatten().flat_map(|listener| listener.waiting) {
             if has_power {
                 fabric.turn_away(line);
@@ -379,7 +378,7 @@ impl SimNet {
         }
     }
 
-    /// A host has power again, and no connection.
+    /// Restores a host's power. It has no connections.
     pub fn start(&self, host: usize) {
         self.0.borrow_mut().hosts[host].is_up = true;
     }
@@ -398,7 +397,7 @@ impl SimNet {
 }
 
 impl SimSockets {
-    /// Opens a door.
+    /// Opens a listener on `port`.
     pub fn listen(&self, port: u16) -> ListenerId {
         let mut fabric = self.fabric.borrow_mut();
         let listeners = &mut fabric.hosts[self.host].listeners;
@@ -406,7 +405,7 @@ impl SimSockets {
         ListenerId(listeners.len() as u32 - 1)
     }
 
-    /// What the host has not been told yet.
+    /// Takes the host's pending readiness events.
     pub fn take_ready(&self) -> Vec<Ready> {
         let mut fabric = self.fabric.borrow_mut();
         let host = &mut fabric.hosts[self.host];
@@ -429,7 +428,7 @@ impl SimSockets {
         ready
     }
 
-    /// Ends a connection as a process that is killed does: behind what it has sent comes a reset.
+    /// Aborts a connection as a killed process does: a reset follows the bytes already sent.
     pub fn abort(&mut self, conn: ConnId) {
         let mut fabric = self.fabric.borrow_mut();
         let Some(End { line, side }) = fabric.hosts[self.host].ends.free(conn) else { return };
@@ -438,7 +437,7 @@ impl SimSockets {
         fabric.send(line, side, Packet::Reset);
     }
 
-    /// Whether the host is to be told something.
+    /// Whether the host has pending readiness events.
     pub fn has_ready(&self) -> bool {
         let fabric = self.fabric.borrow();
         let host = &fabric.hosts[self.host];
@@ -447,7 +446,7 @@ impl SimSockets {
 }
 
 impl Host {
-    /// Nothing is said any more of a connection; what was to be sent of it.
+    /// Drops a connection's pending events, and returns any bytes handed over for sending.
     fn forget(&mut self, conn: ConnId) -> Option<Vec<u8>> {
         self.words.remove(&conn);
         self.returned.remove(&conn);
@@ -460,7 +459,7 @@ impl Fabric {
         self.hosts[host].ends.get(conn).copied().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
-    /// A call that may answer `WouldBlock` for no reason does so, and the word comes again.
+    /// Randomly injects a spurious `WouldBlock`, and repeats the readiness event.
     fn asks_again(&mut self, host: usize, conn: ConnId, word: [bool; 3]) -> bool {
         let again = self.sometimes(self.trouble.again);
         if again {
@@ -469,7 +468,7 @@ impl Fabric {
         again
     }
 
-    /// Sends what a connection has room for.
+    /// Sends as much as fits in the connection's buffer.
     fn write(&mut self, host: usize, conn: ConnId, from: &[u8]) -> io::Result<usize> {
         assert!(!from.is_empty(), "{conn} has something to say");
         let End { line, side } = self.end(host, conn)?;

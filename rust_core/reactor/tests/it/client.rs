@@ -37,7 +37,7 @@ pub fn query(text: &str) -> Vec<u8> {
 }
 
 impl Client {
-    /// Connects to a node's door.
+    /// Connects to a node's listener.
     pub fn dial(cluster: &Cluster, node: usize, port: u16) -> Self {
         let mut sockets = cluster.clients();
         let conn = sockets.dial(&address(node, port)).unwrap();

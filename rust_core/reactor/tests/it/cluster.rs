@@ -1,7 +1,7 @@
-//! Whole nodes in one process, each with its doors, a disk, clocks and a control plane.
+//! Whole nodes in one process, each with its listeners, a disk, clocks and a control plane.
 //!
-//! What runs is what is shipped: the core, and the doors over a network that the seed draws. `control`
-//! does what the control plane does in production.
+//! What runs is what is shipped: the core, and the reactor over a network that the seed draws.
+//! `control` does what the control plane does in production.
 //!
 //! - A node may end by itself only for an error of its disk that the test made.
 //! - After each turn the Raft machines are asked whether they are sound.

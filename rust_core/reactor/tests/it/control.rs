@@ -1,7 +1,7 @@
 //! A node's control plane, as far as these tests need it: whom it dials and links with, who campaigns
 //! when, where a query runs. `schema` has its schema changes, `shards` its commits across groups.
 //!
-//! Its messages between nodes are plain bytes here: the doors never look at them.
+//! Its messages between nodes are plain bytes here: the reactor never looks at them.
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::{GroupId, Map, Nanos, NodeId, Random, SeededRandom};
@@ -23,7 +23,7 @@ const REDIAL: Nanos = 20 * MS;
 const HIGHER_DIALS_AFTER: Nanos = 1_000 * MS;
 /// Between an election that is due and the campaign, at most.
 const BACK_OFF_MAX: Nanos = 300 * MS;
-/// How much longer a node without room on its disk lets the others try.
+/// How much longer a node without free space on its disk lets the others try.
 const PATIENCE_WHEN_FULL: Nanos = 3_000 * MS;
 
 /// What is said first on each stream of a link.

@@ -297,7 +297,7 @@ fn a_thousand_clients_that_come_at_once_stop_no_heartbeat() {
     assert_eq!(links(&mut cluster), [2, 2, 2]);
 }
 
-/// Why nodes did not believe each other, as one of them tells: whether it dialled, and the words.
+/// The TLS failures that a node has reported: whether it dialled, and the reason.
 fn distrusted(cluster: &mut Cluster, n: usize) -> Vec<(bool, String)> {
     let told = cluster.take_told(n).into_iter();
     told.filter_map(|event| match event {
@@ -361,7 +361,7 @@ fn both_ends_of_a_handshake_that_failed_say_why() {
 /// What asks a client for its password.
 const ASKED: &[u8] = b"SCRAM-SHA-256\0\0";
 
-/// What a client hears at a door that trusts nobody: its session, or why not.
+/// The result of connecting to a listener that trusts nobody: a session, or the refusal.
 fn heard(cluster: &mut Cluster, mut client: Client) -> Option<String> {
     client.say(&startup());
     let mut heard = None;

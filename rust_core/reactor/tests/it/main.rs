@@ -1,15 +1,15 @@
-//! Whole nodes behind their doors: over the simulated network, under a seed, and on the machine's
-//! sockets.
+//! Whole nodes behind their listeners: over the simulated network, under a seed, and on the
+//! machine's sockets.
 //!
 //! ```text
-//! cluster     nodes with doors, disks and clocks; control decides for each, schema what tables there are
+//! cluster     nodes with listeners, disks and clocks; control decides for each, schema what tables there are
 //! trouble     what goes wrong with machines, drawn by the seed; seeds says which seeds
 //! client      a client of PostgreSQL's protocol that says and hears bytes
 //! doors       what a client may count on, whatever it does to its connection
 //! encrypted   the same with certificates, and who is let in by them
 //! decided     how often the control plane is asked where a query runs
 //! links       what a pair of nodes may
-//! primaries   who answers `/primary`, and the admin door
+//! primaries   who answers `/primary`, and the admin listener
 //! chaos       drawn trouble on every socket
 //! shards      the statements' workloads on distributed tables, and commits across shards
 //! slow        what is told of statements that take long

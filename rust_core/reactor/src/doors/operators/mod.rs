@@ -1,8 +1,11 @@
-//! A connection of the admin door: a balancer, a scraper, an operator.
+//! HTTP connections to the admin listener, from load balancers, scrapers and operators.
 //!
-//! - Health checks are answered in the turn that reads them. All else is an event, and waits for its verb.
-//! - One request at a time: nothing is read while an answer is due or unsent, so who does not read asks no more.
-//! - Each state has a deadline: a slot is another's. Where slots are short, the oldest goes at once.
+//! - Health checks are answered in the turn that reads them. Any other request becomes an event,
+//!   and waits for the control plane's `Respond` command.
+//! - Requests are served one at a time. Nothing is read while a response is pending or unsent,
+//!   which throttles a client that does not read.
+//! - Every state has a deadline, because connections are limited. At the limit, the oldest one is
+//!   closed at once.
 
 use std::io;
 use std::sync::Arc;
@@ -22,14 +25,14 @@ const READ_BYTES: usize = 4 << 10;
 /// How long a later request may take, or an answer: a scraper comes back within a minute.
 const IDLE_NS: Nanos = 75_000_000_000;
 
-/// What health checks are answered from, beside the core.
+/// The state that health checks use in addition to the core's.
 #[derive(Debug, Default)]
 pub struct Board {
-    /// What the control plane has said last.
+    /// The control plane's latest description of the node.
     pub profile: Arc<Profile>,
-    /// When.
+    /// When `profile` was received.
     pub described_at: Nanos,
-    /// How often a balancer was told to send clients.
+    /// How many health checks have told a load balancer to send clients here.
     pub invitations: u64,
 }
 
@@ -40,15 +43,16 @@ enum Phase {
     Reading,
     /// The control plane has its request.
     Asked,
-    /// It goes on once its answer is sent.
+    /// Reading resumes once the response is sent.
     Answered,
-    /// It ends then.
+    /// The connection closes once the response is sent.
     Parting,
-    /// It is read until it hangs up: bytes left unread would reset the connection, and take the answer along.
+    /// Input is drained until the client closes: unread bytes would cause a reset and lose the
+    /// response.
     Lingering,
 }
 
-/// Somebody who speaks HTTP.
+/// An HTTP connection to the admin listener.
 #[derive(Debug, Default)]
 pub struct Operator {
     session: HttpSession,
@@ -57,12 +61,12 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// Whether more of it may be read now.
+    /// Whether the connection can accept more input now.
     pub fn wants_bytes(&self) -> bool {
         matches!(self.phase, Phase::Reading | Phase::Lingering)
     }
 
-    /// Whether the control plane is at its request.
+    /// Whether the control plane is handling a request of this connection.
     pub fn is_owed_an_answer(&self) -> bool {
         self.phase == Phase::Asked
     }
@@ -81,14 +85,14 @@ impl Operator {
         self.serve(socket, hands)
     }
 
-    /// Takes the control plane's answer; one that nobody has asked for is nothing.
+    /// Queues the control plane's response; ignored if no request is pending.
     pub fn resume(&mut self, socket: &mut Socket, response: &Response) {
         if self.phase == Phase::Asked {
             self.respond(socket, response);
         }
     }
 
-    /// Sends what waits, and goes on with what has come.
+    /// Sends queued output, and processes buffered requests.
     pub fn serve(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
         let mut budget = WRITE_BYTES_A_TURN;
         loop {

@@ -107,7 +107,8 @@ impl Client {
         cluster.post(self.node, Verb::Look(token));
     }
 
-    /// Sends a cancel request to a node's door; whose statement is to end is another's to say.
+    /// Sends a cancel request to a node's listener; whose statement is to end is another's to
+    /// say.
     pub fn cancel_through(&self, cluster: &Cluster, node: usize) -> Wire {
         Self::cancel_of(cluster, node, self.told.key)
     }

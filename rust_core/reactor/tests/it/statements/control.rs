@@ -90,7 +90,7 @@ fn rows_of(table: &Table, seen: Option<u64>) -> Vec<u8> {
     writes(&rows, seen)
 }
 
-/// The write by which a node says where its doors are.
+/// The write with which a node publishes the addresses of its listeners.
 pub fn row_of_a_node(id: u32, row: &[u8]) -> Vec<u8> {
     writes(&[(NODES, &|out| numbered(out, id), Some(row))], Some(0))
 }

@@ -13,7 +13,7 @@
 //! client      one connection: messages out, one answer in
 //! control     the rows that make a table
 //! costly      statements that take long by what they compute
-//! damage      every byte of a node's files flipped, asked through the same door
+//! damage      every byte of a node's files flipped, then queried as a client
 //! returns     a leader is left, and comes back to lead
 //! resets      a link goes at every step of a statement
 //! verbs       what a test asks of a cluster in one call
