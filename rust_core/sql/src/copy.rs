@@ -1,7 +1,7 @@
-//! COPY between a table or a query and the client, as it was bound.
+//! A bound COPY between the client and a table or query.
 //!
-//! It runs as statements that there are already: what comes is inserted, many rows at a time, and what
-//! goes is selected. So defaults, constraints, locks and transactions are theirs.
+//! COPY FROM runs as batched INSERTs and COPY TO as a SELECT, so defaults, constraints, locks and
+//! transactions work as they do for those statements.
 
 use std::fmt::Write as _;
 

@@ -1,9 +1,11 @@
-//! Calls that their session carries out just before the statement runs, for they wait, or leave something
-//! behind that is no row: `pg_sleep`, advisory locks. Then their values stand in their places.
+//! Internal requests: calls that the session executes just before the statement runs.
 //!
-//! - Errands are run one after the other, and each once. So a call whose place may be evaluated more often, or
-//!   not at all, is refused: for rows of a table, behind AND, in a branch of CASE.
-//! - What they are about is known before the statement runs: no argument comes of rows, or of an errand.
+//! Such calls wait or have side effects outside rows, like `pg_sleep` and advisory locks. Each is
+//! replaced by its result.
+//!
+//! - Requests run in order, once each. A call that might be evaluated repeatedly or never is
+//!   refused: per table row, after AND, or in a branch of CASE.
+//! - Arguments must be known beforehand, so they cannot depend on rows or on another request.
 
 use std::time::Duration;
 
@@ -75,7 +77,7 @@ const fn lock(is_shared: bool, waits: bool, is_transactions: bool) -> Errand {
     Errand::Lock { key: NO_KEY, is_shared, waits, is_transactions }
 }
 
-/// The errand that a function stands for, about nothing yet.
+/// The internal request for a function, with its arguments not yet filled in.
 fn of_call(oid: u32) -> Option<Errand> {
     match oid {
         UNLOCK_ALL => Some(Errand::UnlockAll),
@@ -89,7 +91,7 @@ pub(crate) fn is_errand(expr: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Call(oid, _) if of_call(*oid).is_some())
 }
 
-/// Whether a query has an errand that lasts as long as its transaction.
+/// Whether a query requests a lock that lasts until its transaction ends.
 pub(crate) fn locks_for_transaction(query: &Query) -> bool {
     let mut found = false;
     let mut look = |expr: &Expr| {
@@ -179,7 +181,7 @@ impl Prepared {
         found.into_iter().collect()
     }
 
-    /// The statement with the values that its errands have come to.
+    /// The statement with its internal requests replaced by their results.
     #[must_use]
     pub fn with_values(&self, values: &[Datum]) -> Self {
         let Body::Query(planned) = &self.body else { return self.clone() };
@@ -209,8 +211,8 @@ fn is_unknown_yet(expr: &Expr) -> bool {
 /// Takes a call, and whether it is evaluated exactly once.
 type Visit<'a> = dyn FnMut(&mut Expr, bool) + 'a;
 
-/// Calls `visit` for the errands of a query, always in the same order. `is_certain` says whether the query
-/// runs exactly once.
+/// Calls `visit` for the internal requests of a query, always in the same order. `is_certain` says
+/// whether the query runs exactly once.
 fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
     for common in &mut query.with {
         visit_query(&mut common.query, is_certain && common.recursion.is_none(), visit);

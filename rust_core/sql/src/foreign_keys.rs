@@ -1,7 +1,7 @@
-//! Foreign keys as a statement names them, and what that comes to in a catalog.
+//! Foreign key definitions, and their resolution against a catalog.
 //!
-//! They are looked up when the change is decided, with the catalog that it is decided for: what they lead to may
-//! have been made since the statement was bound.
+//! They are resolved when the schema change is decided, because the referenced table may have been
+//! created since the statement was bound.
 
 use minicbor::Encoder;
 use phantom_base::{Error, Result, Set, sqlstate};

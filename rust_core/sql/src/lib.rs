@@ -1,11 +1,13 @@
-//! SQL inside one node: text to a bound tree, a bound tree to rows.
+//! SQL within one node: from text to a bound tree, and from a bound tree to rows.
 //!
-//! - `parse` is PostgreSQL's grammar; `bind` turns its tree into `bound`: no names, no overloads,
-//!   no implicit casts left, and `simplify` makes flat what was nested; `point` runs statements by
-//!   key; `execute` runs everything else in budgeted steps over batches; `schema` says what is to change; `system`
-//!   has the relations in which the catalog shows itself; `statistics` are what ANALYZE finds out.
-//! - Storage comes in through the traits of `execute`; the catalog is an immutable snapshot.
-//! - Nothing here knows which node it runs on, networks, other shards, clocks or threads.
+//! - `parse` wraps PostgreSQL's grammar. `bind` resolves names, overloads and implicit casts into a
+//!   `bound` tree, and `simplify` flattens subqueries.
+//! - `point` runs statements by primary key. `execute` runs all others in budgeted steps over
+//!   batches.
+//! - `schema` describes schema changes, `system` provides the system catalogs, and `statistics`
+//!   holds the results of ANALYZE.
+//! - Storage is accessed through the traits of `execute`. The catalog is an immutable snapshot.
+//! - This crate knows nothing of nodes, networks, other shards, clocks or threads.
 
 pub mod bind;
 pub mod bound;

@@ -1,7 +1,8 @@
-//! What a statement does with each table and sequence, so that whoever runs it can be asked whether it may.
+//! The privileges that a statement needs on each table and sequence.
 //!
-//! That is said of the statement as it was written: what is simplified away had to be allowed too. A plan is
-//! shared by all who send its text, so it says what is needed and never who may.
+//! They are derived before simplification, so parts that are optimised away still need them. A plan
+//! is shared by all roles that send the same text, so it records the requirements and never the
+//! result of a check.
 
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_types::{Datum, Dictionary, Right, Securable};

@@ -1,4 +1,4 @@
-//! A prepared statement: what the binder makes of a text, and what a session keeps under a name.
+//! A prepared statement: the binder's output, which a session can store under a name.
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;

@@ -1,4 +1,4 @@
-//! The functions that only OVER calls, under PostgreSQL's OIDs; aggregates are `phantom_agg`'s.
+//! Window-only functions, under PostgreSQL's OIDs. Aggregates are in `phantom_agg`.
 
 use phantom_types::TypeId;
 

@@ -1,7 +1,7 @@
-//! ALTER TABLE, its RENAME, and TRUNCATE: checked here as far as a statement can be by itself.
+//! Binds ALTER TABLE, its RENAME forms, and TRUNCATE.
 //!
-//! Nothing of this touches rows. A column that is added has one value in all rows that are older than it;
-//! one that is dropped keeps its place, and nobody sees it.
+//! None of these touches rows here. An added column reads as one constant in all older rows. A
+//! dropped column keeps its position, but is hidden.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Our functions and aggregates by their names.
+//! Looks up built-in functions and aggregates by name.
 
 use phantom_types::catalog::Procedure;
 use phantom_types::{Datum, TypeId};

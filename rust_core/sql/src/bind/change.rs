@@ -1,4 +1,4 @@
-//! UPDATE and DELETE, and what all writes have: WHERE, SET, RETURNING.
+//! Binds UPDATE and DELETE, and the clauses that writes share: WHERE, SET, RETURNING.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;

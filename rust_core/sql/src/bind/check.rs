@@ -1,7 +1,7 @@
-//! CHECK constraints: what is kept of one that is defined, and what a write is bound to.
+//! CHECK constraints: their stored form, and binding them for a write.
 //!
-//! A condition is kept as PostgreSQL prints it, which leaves nothing to settings or to what names mean
-//! later. Whether it can be read again is looked at when it is defined.
+//! A condition is stored as PostgreSQL prints it, so its meaning does not depend on settings or on
+//! later name resolution. Defining a constraint verifies that this text can be parsed again.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType};

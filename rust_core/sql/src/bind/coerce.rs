@@ -1,4 +1,5 @@
-//! Types of expressions: literals and parameters that take one, casts, the common type of several.
+//! Type coercion: typing literals and parameters, casts, and the common type of several
+//! expressions.
 
 use pg_query::protobuf;
 use pg_query::protobuf::a_const::Val;

@@ -1,14 +1,14 @@
-//! Collations of expressions, after PostgreSQL's rules ("Collation Support", "Concepts").
+//! Collations of expressions, by PostgreSQL's rules ("Collation Support", "Concepts").
 //!
-//! COLLATE gives its operand a collation explicitly; a column, a constant, and text that is made of
-//! none have the column's or their type's implicitly. Both go up through functions and operators to whatever is
-//! text again. Two explicit ones that differ cannot meet (42P21); an explicit one wins over
-//! implicit ones, and any over the database's. Two implicit ones that differ may meet, but nothing
-//! can be compared then (42P22).
+//! COLLATE sets a collation explicitly. Columns, constants and text computed from non-text have
+//! that of the column or type implicitly. Both propagate through functions and operators that
+//! return text. Different explicit collations conflict (42P21). An explicit one beats implicit
+//! ones, and any beats the database's. Different implicit ones may meet, but the result cannot be
+//! compared (42P22).
 //!
-//! All collations that there are order texts alike, so only functions that know the case of
-//! letters depend on them: `assign` puts those in place that a collation wants. COLLATE stands in
-//! a bound tree until then, for GROUP BY, DISTINCT and ORDER BY see it, and `strip` ends that.
+//! All supported collations sort alike, so only case-aware functions depend on them: `assign` picks
+//! the variant for each collation. COLLATE stays in the bound tree for GROUP BY, DISTINCT and ORDER
+//! BY, until `strip` removes it.
 
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};

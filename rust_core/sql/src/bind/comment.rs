@@ -1,4 +1,4 @@
-//! COMMENT ON a table, a column, a constraint, an index or a sequence: kept with the table that has it.
+//! COMMENT ON a table, column, constraint, index or sequence. The comment is stored with its table.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType};

@@ -1,7 +1,7 @@
-//! Comparisons that the grammar has words for: IN, BETWEEN, IS DISTINCT FROM, and equality of two.
+//! Comparisons with their own syntax: IN, BETWEEN, IS DISTINCT FROM, and equality of two operands.
 //!
-//! An operand that stands in several comparisons is bound once. A parameter among them has in each the
-//! type that is known by then, as if it were written there.
+//! An operand that appears in several comparisons is bound once. If it is a parameter, each
+//! comparison sees the type inferred so far, as if the parameter were written there.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExprKind};

@@ -1,4 +1,4 @@
-//! ON CONFLICT: which key it names, and what becomes of the row that has it.
+//! ON CONFLICT: the conflict target, and the action on the existing row.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, OnConflictAction, SortByDir, SortByNulls};

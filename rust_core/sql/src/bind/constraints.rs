@@ -1,5 +1,7 @@
-//! SET CONSTRAINTS: when foreign keys are checked. The check itself is a statement too: a session has it run before it
-//! commits, or where it is asked for, and names foreign keys in it by their OIDs (`foreign_keys::due`).
+//! SET CONSTRAINTS, which controls when foreign keys are checked.
+//!
+//! The check is itself a statement, which lists foreign keys by OID (`foreign_keys::due`). A
+//! session runs it before commit, or on request.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;

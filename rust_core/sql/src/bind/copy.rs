@@ -1,4 +1,4 @@
-//! COPY: which columns, and what its options say.
+//! Binds COPY: its column list and options.
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf;

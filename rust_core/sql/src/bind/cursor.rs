@@ -1,4 +1,4 @@
-//! Cursors, and statements that are kept by name: DECLARE, FETCH, MOVE, CLOSE, PREPARE and EXECUTE.
+//! Cursors and prepared statements: DECLARE, FETCH, MOVE, CLOSE, PREPARE and EXECUTE.
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;

@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP DATABASE, as far as a statement can be checked by itself.
+//! Binds CREATE, ALTER and DROP DATABASE. Further checks follow when the change runs.
 
 use pg_query::protobuf::{self, DefElem, ObjectType};
 use phantom_base::{Error, Result, sqlstate};

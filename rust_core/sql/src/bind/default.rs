@@ -1,4 +1,4 @@
-//! DEFAULT: what a column gets that a statement gives no value.
+//! DEFAULT: the value of a column that a statement omits.
 //!
 //! A default is checked when it is defined, stored as text, and bound again by each statement that uses it.
 //! Relations in it are stored by OID, as in `nextval('16390'::regclass)`, so renames and the search path do

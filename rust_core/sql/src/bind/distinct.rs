@@ -1,5 +1,6 @@
-//! DISTINCT and DISTINCT ON: which targets are compared. Of equal rows the first in the order of ORDER BY is kept, so
-//! that must begin with them.
+//! DISTINCT and DISTINCT ON: chooses the targets to compare.
+//!
+//! Among equal rows the first by ORDER BY is kept, so ORDER BY must begin with those targets.
 
 use pg_query::protobuf::{self, node::Node};
 use phantom_base::{Result, sqlstate};

@@ -1,8 +1,8 @@
-//! Enumerated types: what their names and labels mean in a statement, and CREATE, ALTER and DROP TYPE as far as
-//! a statement can be checked by itself.
+//! Enum types: resolves their names and labels, and binds CREATE, ALTER and DROP TYPE.
 //!
-//! Labels are read with the catalog that the statement is bound to, and it rests on their types. In a view they
-//! mean what they meant when it was made; in what a table keeps of expressions types and labels are numbers.
+//! Labels are resolved in the statement's catalog snapshot, so the statement depends on their
+//! types. In a view, labels keep the meaning that they had at its creation. A table's stored
+//! expressions refer to types and labels by number.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropBehavior};

@@ -1,4 +1,4 @@
-//! EXPLAIN: a statement is bound and planned, and what comes of that is a query of its own, of texts.
+//! EXPLAIN: binds and plans a statement, and turns the plan into a query that returns text.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;

@@ -1,7 +1,8 @@
-//! Fields of the rows that functions return in a select list: `(jsonb_each(j)).key`.
+//! Field selection from a function's row in a select list: `(jsonb_each(j)).key`.
 //!
-//! Nothing has a row for a value. Where a subquery of FROM shows a whole one, it has a column for each field
-//! instead, under a name that `(column).field` finds and nobody writes. Drivers read indexes so.
+//! There are no composite values. A subquery in FROM that outputs a whole row gets one column per
+//! field instead, under an internal name that `(column).field` resolves to. Drivers use this to
+//! introspect indexes.
 
 use std::borrow::Cow;
 

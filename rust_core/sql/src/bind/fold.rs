@@ -1,16 +1,16 @@
-//! Expressions as PostgreSQL's planner leaves them (its `eval_const_expressions`): immutable calls
-//! and casts on constants become constants, and what a constant decides is gone.
+//! Constant folding, as in PostgreSQL's `eval_const_expressions`.
 //!
-//! - It is done once the whole statement is bound, for until then expressions are compared as they
-//!   were written.
-//! - A call that fails makes the statement fail, though no row might reach it: `CASE` and the like
-//!   protect only what constants keep from being looked at. That is PostgreSQL's answer, and it comes
-//!   when a statement is bound to its values, not when it is described.
-//! - What dates and times mean as text depends on the session and on the moment: such casts are done
-//!   anew by each execution. So is what costs more than the meter has, or whose value is large: plans
-//!   are kept, and nobody can cancel what the parse pool does.
-//! - Parameters are no constants. PostgreSQL looks at their values in the first five plans that it
-//!   makes of a statement and in no later one, so that an error may come and go; here it is never.
+//! Immutable calls and casts on constants become constants, and dead branches are removed.
+//!
+//! - Folding runs after the whole statement is bound, because binding compares expressions as
+//!   written.
+//! - A failing call fails the statement even if no row would reach it: `CASE` protects only
+//!   branches that constants rule out. As in PostgreSQL, the error comes at Bind, not at Describe.
+//! - Casts of text to dates and times depend on the session and the clock, so they run at each
+//!   execution. So do calls that exceed the meter or return large values: plans are cached, and
+//!   work on the parse pool cannot be cancelled.
+//! - Parameters are never folded. PostgreSQL folds them in a statement's first five plans only, so
+//!   its errors may come and go.
 
 use phantom_base::Result;
 use phantom_types::catalog::{self, Volatility};

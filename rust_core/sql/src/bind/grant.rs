@@ -1,4 +1,5 @@
-//! GRANT and REVOKE of rights, as far as a statement can be checked by itself.
+//! Binds GRANT and REVOKE of privileges. Further checks follow when the change
+//! runs.
 
 use pg_query::protobuf::{self, DropBehavior, GrantTargetType, ObjectType, RoleSpecType};
 use phantom_base::{Error, Result, sqlstate};

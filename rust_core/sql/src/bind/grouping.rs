@@ -1,4 +1,4 @@
-//! GROUP BY: what stands above the grouping refers to its keys and aggregates only.
+//! GROUP BY: expressions above the grouping may refer only to its keys and aggregates.
 
 use phantom_base::{Result, Set, sqlstate};
 use phantom_types::TypeId;

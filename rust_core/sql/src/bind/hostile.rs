@@ -1,5 +1,6 @@
-//! Every form of expression over every kind of operand, and statements that the grammar takes and
-//! nobody writes: a statement or an error, never a panic, for a panic ends the whole node.
+//! Robustness tests: every expression form over every kind of operand, and obscure statements.
+//!
+//! Each must bind or return an error, because a panic would end the whole node.
 
 use super::tests::bind_with;
 

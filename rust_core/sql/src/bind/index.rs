@@ -1,8 +1,8 @@
-//! CREATE INDEX, checked as far as a statement can be by itself; and what indexes are over that is no column.
+//! Binds CREATE INDEX, index expressions and the predicates of partial indexes.
 //!
-//! An expression is kept as the condition of a CHECK constraint is (`check`), and so is the condition of an
-//! index. Each statement has those of its tables bound again: whoever writes rows evaluates them, and a scan
-//! compares them with what it looks for. So both must be the same whenever they are evaluated.
+//! Expressions and predicates are stored like CHECK conditions (`check`), and bound again for each
+//! statement on the table. Writes evaluate them and scans match them against their conditions, so
+//! they must be immutable.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SortByDir, SortByNulls};

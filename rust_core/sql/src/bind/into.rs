@@ -1,5 +1,5 @@
-//! CREATE TABLE AS and SELECT INTO: a table with the columns of a query, and an INSERT of its rows behind
-//! that, in one transaction.
+//! CREATE TABLE AS and SELECT INTO: creates a table with a query's columns, then inserts its rows,
+//! in one transaction.
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;

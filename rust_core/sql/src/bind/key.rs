@@ -1,7 +1,7 @@
-//! What ALTER TABLE adds that takes more than a new descriptor: a primary key, and sequences of columns.
+//! ALTER TABLE additions that need more than a new descriptor: primary keys and column sequences.
 //!
-//! Rows lie under their keys, so those that are there have to be written anew when a table gets one. It gets
-//! an empty place for that; what it had is another table until a statement behind the change has copied it.
+//! Rows are stored by primary key, so adding one rewrites the table. The table gets empty storage,
+//! and the old rows form another table until a follow-up statement has copied them.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;

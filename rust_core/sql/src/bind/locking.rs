@@ -1,4 +1,4 @@
-//! FOR UPDATE and its like: the tables whose rows a SELECT locks.
+//! Locking clauses such as FOR UPDATE: resolves the tables whose rows a SELECT locks.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, LockClauseStrength, LockWaitPolicy};

@@ -1,12 +1,12 @@
-//! The binder: PostgreSQL's syntax tree to a bound query, after PostgreSQL's rules.
+//! The binder: turns PostgreSQL's syntax tree into a bound query, by PostgreSQL's rules.
 //!
-//! - Names are looked up in one catalog snapshot; what it resolved to is recorded by OID and
-//!   descriptor version, so that a plan knows what it rests on.
-//! - Overloads, implicit casts, unknown literals and parameter types are resolved as PostgreSQL's
-//!   parser does (its chapter "Type Conversion"); error texts, codes and positions equal its own.
-//! - What the grammar has and this release does not is `0A000` and names the construct.
-//! - Binding is pure: text, snapshot and settings in, a statement out. It recurses, so it runs on
-//!   the parse pool.
+//! - Names are resolved in one catalog snapshot. The OIDs and descriptor versions are recorded as
+//!   the plan's dependencies.
+//! - Overloads, implicit casts, unknown literals and parameter types are resolved as in PostgreSQL
+//!   (its chapter "Type Conversion"), with the same error texts, codes and positions.
+//! - Unsupported syntax is `0A000`, and the error names the construct.
+//! - Binding is a pure function of text, snapshot and settings. It recurses, so it runs on the
+//!   parse pool.
 
 mod aggregate;
 mod alter;

@@ -1,5 +1,4 @@
-//! Names: the database, system catalogs that are absent, columns, and what PostgreSQL calls a
-//! result column that has no name.
+//! Names: the database, missing system catalogs, columns, and default names for result columns.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExprKind, MinMaxOp, SqlValueFunctionOp, SubLinkType};

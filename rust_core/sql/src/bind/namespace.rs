@@ -1,4 +1,5 @@
-//! CREATE, ALTER and DROP SCHEMA, as far as a statement can be checked by itself.
+//! Binds CREATE, ALTER and DROP SCHEMA. Further checks follow when the change
+//! runs.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropBehavior, ObjectType};

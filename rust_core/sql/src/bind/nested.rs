@@ -1,4 +1,4 @@
-//! Queries inside queries: what they see of those around them, and what they read of them.
+//! Subqueries: which outer columns they can see, and which they reference.
 
 use phantom_base::{Error, Result, sqlstate};
 

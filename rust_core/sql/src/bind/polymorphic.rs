@@ -1,8 +1,7 @@
-//! Functions and operators whose types depend on each other: what `anyarray`, `anyelement` and
-//! `anycompatible` stand for in a call.
+//! Resolves the polymorphic types of a call: `anyarray`, `anyelement` and `anycompatible`.
 //!
-//! The places of `anyelement` and its like have one type, exactly. Those of `anycompatible` have
-//! types that come to one, as the branches of a CASE do.
+//! Arguments of the `anyelement` family must have exactly the same type. Those of `anycompatible`
+//! are coerced to a common type, like the branches of a CASE.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::TypeId;

@@ -1,6 +1,7 @@
 //! Rows and JSON: `json_agg(t)`, `to_jsonb(ROW(a, b))`, and `json_to_recordset(j) AS t (a int)`.
 //!
-//! Nothing has a row for a value. A function that would make an object of one is given that object.
+//! There are no composite values. A function that would convert a row to a JSON object receives the
+//! object instead.
 
 use pg_query::protobuf::{self, node::Node};
 use phantom_base::{Error, Result, sqlstate};

@@ -1,8 +1,9 @@
-//! WITH RECURSIVE: queries that name themselves.
+//! WITH RECURSIVE: queries that reference themselves.
 //!
-//! Such a query is a UNION whose right side names it, once, and where each of its rows has its own part in
-//! what comes of it: not in a subquery of an expression, nor where an outer join may lack it, nor where
-//! INTERSECT or EXCEPT counts. The left side says what its columns are.
+//! Such a query is a UNION whose left side defines the columns, and whose right side references the
+//! query exactly once. Each row must contribute independently, so the reference may not be in an
+//! expression's subquery, on the nullable side of an outer join, or where INTERSECT or EXCEPT
+//! counts rows.
 
 use pg_query::NodeRef;
 use pg_query::protobuf::{self, SetOperation as Operation};

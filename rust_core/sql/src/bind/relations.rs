@@ -1,8 +1,8 @@
-//! What the names of relations mean: in the schema that is said, or else among the session's temporary tables
-//! and the system's own, and then along the search path.
+//! Resolves relation names: in the given schema, or else among temporary tables and system
+//! relations and then along the search path.
 //!
-//! A statement keeps what it has looked for, and whether it was there. Were that to change, its names would
-//! mean something else: it is bound again then.
+//! A statement records each look-up and whether it succeeded. If a result changes, the statement is
+//! bound again.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};

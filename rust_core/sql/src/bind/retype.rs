@@ -1,6 +1,6 @@
-//! ALTER TABLE .. SET DATA TYPE and SET NOT NULL: what they ask of the rows that there are.
+//! ALTER TABLE .. SET DATA TYPE and SET NOT NULL: validating and converting existing rows.
 //!
-//! Rows whose values change are written anew, as those of a table that gets a primary key (`key`).
+//! If values change, the table is rewritten, as when it gets a primary key (`key`).
 
 use std::sync::Arc;
 

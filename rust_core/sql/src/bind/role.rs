@@ -1,4 +1,5 @@
-//! CREATE, ALTER and DROP ROLE, and GRANT of roles, as far as a statement can be checked by itself.
+//! Binds CREATE, ALTER and DROP ROLE, and GRANT of roles. Further checks follow when the change
+//! runs.
 
 use pg_query::protobuf::{self, DefElem, RoleSpec, RoleSpecType, RoleStmtType, VariableSetKind};
 use phantom_base::{Error, Result, sqlstate};

@@ -1,5 +1,5 @@
-//! Row values: `(a, b) < (1, 2)`, `(a, b) IN (..)`. They are compared field by field, and become the
-//! conditions that this means; nothing has a row for a value.
+//! Row comparisons: `(a, b) < (1, 2)`, `(a, b) IN (..)`. There are no composite values, so these
+//! expand into conditions on the fields.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExpr};

@@ -1,8 +1,8 @@
-//! Functions that return rows, in FROM and in a select list; LATERAL.
+//! Set-returning functions, in FROM and in a select list, and LATERAL.
 //!
-//! In a select list such a function stands for a column of rows that each row is joined with: those of all
-//! functions of the list side by side. In a grouped query, functions in GROUP BY are joined with the rows, and
-//! the others with the groups.
+//! In a select list, the results of all such functions are zipped and joined with each input row.
+//! In a grouped query, functions in GROUP BY are joined with the rows, and the others with the
+//! groups.
 
 use std::borrow::Cow;
 

@@ -1,11 +1,10 @@
-//! Which columns a name can mean at one place of a query.
+//! Scopes: the columns that a name can refer to at one point of a query.
 //!
-//! A scope is built while FROM is bound, from the leaves up: an ON clause sees its own two sides
-//! only, everything else sees all. A column that USING or NATURAL merged is seen once without a
-//! qualifier, as a value of the type that both sides come to, and still once per table with one, as
-//! the table has it.
+//! A scope is built bottom-up while FROM is bound. An ON clause sees only its two sides; other
+//! clauses see everything. A column merged by USING or NATURAL appears once unqualified, with the
+//! common type of both sides, and once per table when qualified, with that table's type.
 //!
-//! What a relation is, whoever sees it, its `Range` says: relations have their numbers for the whole
+//! A `Range` describes a relation regardless of scope: relations are numbered for the whole
 //! statement.
 
 use phantom_base::sync::Arc;

@@ -1,4 +1,4 @@
-//! CREATE SEQUENCE, and what IDENTITY says of its own.
+//! CREATE SEQUENCE, and the sequence options of IDENTITY columns.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;

@@ -1,8 +1,9 @@
-//! Whether the shape of a text (`parse::Shape`) is the same statement with other values.
+//! Checks that a statement's shape (`parse::Shape`), its text without literals, is safe to reuse.
 //!
-//! A literal is not always a value: `ORDER BY 1` is about a column, `date '2024-01-01'` is one word. So the
-//! shape is bound by itself, its literals are put back, and what comes out must be what the text itself was
-//! bound to. As names and types do not depend on the values, that then holds for all others too.
+//! A literal is not always a value: `ORDER BY 1` names a column, and `date '2024-01-01'` is one
+//! constant. So the shape is bound and its literals are substituted, and the result must equal the
+//! bound original. Names and types do not depend on values, so this then holds for all other
+//! values.
 
 use phantom_types::{Datum, EvalContext};
 

@@ -1,5 +1,5 @@
-//! `pg_settings`: rows of the session's own, which no catalog has. Each value is a call that the session
-//! answers when the statement runs.
+//! `pg_settings`, whose rows come from the session and not from the catalog. Each value is a call
+//! that the session evaluates when the statement runs.
 
 use pg_query::protobuf;
 use phantom_base::Result;

@@ -1,4 +1,4 @@
-//! A text of several statements, taken apart chunk by chunk.
+//! Splits a text into statements, one chunk at a time.
 
 use pg_query::protobuf::node::Node;
 use phantom_base::Result;

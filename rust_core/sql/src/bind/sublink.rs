@@ -1,7 +1,7 @@
-//! Queries in expressions: scalar ones, EXISTS, IN, ANY and ALL, ARRAY.
+//! Subqueries in expressions: scalar, EXISTS, IN, ANY, ALL and ARRAY.
 //!
-//! `a IN (query)` becomes a query of conditions, `a = column` over the rows of the one that is written, in
-//! which `a` is handed in; a value without columns stands there itself, and gets its type there.
+//! `a IN (query)` becomes a query that evaluates `a = column` for each row, with `a` as an outer
+//! reference. An operand without columns is placed inside directly, and gets its type there.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SubLinkType};

@@ -1,7 +1,7 @@
-//! Temporary tables: where they are made, and what nobody may do with those of another session.
+//! Temporary tables: their schema, and the ban on accessing those of other sessions.
 //!
-//! One is a table like others, in a schema that its session alone sees. So all that is special about it is said
-//! by the name of its schema.
+//! A temporary table is an ordinary table in a schema private to its session, so the schema's name
+//! determines all of its special behaviour.
 
 use pg_query::protobuf::{self, OnCommitAction};
 use phantom_base::{Error, Result, sqlstate};

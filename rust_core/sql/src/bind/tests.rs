@@ -1,4 +1,4 @@
-//! What statements are bound to, and how those that cannot be are refused.
+//! Tests of bound statements and of binder errors.
 
 use phantom_base::{Error, SqlState, sqlstate};
 use phantom_types::{Datum, EvalContext, TypeId};

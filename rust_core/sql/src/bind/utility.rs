@@ -1,4 +1,4 @@
-//! Statements that work on the session alone, and the refusal of everything that is absent.
+//! Binds statements that affect only the session, and refuses unsupported statements.
 
 use pg_query::protobuf::a_const::Val;
 use pg_query::protobuf::node::Node;

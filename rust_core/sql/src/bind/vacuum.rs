@@ -1,7 +1,7 @@
-//! VACUUM and ANALYZE: which tables are meant, and what is told of those that are left out.
+//! VACUUM and ANALYZE: resolves the tables, and warns about skipped ones.
 //!
-//! Nodes clear up by themselves, so VACUUM only looks whether it could. ANALYZE reads each table by a statement of
-//! its own, which names it by its OID (`statistics::analyzing`).
+//! Nodes collect garbage automatically, so VACUUM only checks that it could run. ANALYZE runs one
+//! statement per table, which names the table by OID (`statistics::analyzing`).
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, VacuumStmt};

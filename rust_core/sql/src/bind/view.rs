@@ -1,4 +1,4 @@
-//! Views: CREATE VIEW, and a view in the place of a table, which is its query.
+//! Views: CREATE VIEW, and expanding a view reference into its query.
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;

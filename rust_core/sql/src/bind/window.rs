@@ -1,7 +1,7 @@
-//! OVER and WINDOW: which rows a function looks at beside each row.
+//! OVER and WINDOW: binds window definitions and calls.
 //!
-//! Calls over equal windows share one. What stands for a call is a column of it, so that GROUP BY, ORDER BY
-//! and the rest treat it as what it is for them: a value that a row has.
+//! Calls with equal windows share one. Each call is replaced by a column of its window, so GROUP
+//! BY, ORDER BY and other clauses treat it as an ordinary value of the row.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;

@@ -1,4 +1,5 @@
-//! WITH: queries that have a name while the one behind them is bound.
+//! WITH: common table expressions, which are in scope while the main query is
+//! bound.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;

@@ -1,4 +1,4 @@
-//! EXPLAIN ANALYZE: what is told of a query once it has run, and the names that it is told with.
+//! EXPLAIN ANALYZE: the options and relation names for a query's report.
 
 use phantom_base::Map;
 use phantom_types::{TypeId, quoted};

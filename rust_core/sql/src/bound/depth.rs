@@ -1,14 +1,13 @@
-//! How deep a bound query may nest.
+//! The limit on the nesting depth of a bound query.
 //!
-//! Binding, encoding, decoding, compiling, evaluating, cloning and dropping a query recurse, and a
-//! thread that runs out of stack takes its node along. The text's own bound (`parse::guard`) is made
-//! for the parse pool, whose stacks are large. Everybody else walks what this lets through: at most
-//! `DEPTH_MAX` levels, here for what was bound, in `codec` for what a peer sent.
+//! Binding, encoding, decoding, compiling, evaluating, cloning and dropping a query all recurse,
+//! and a stack overflow ends the node. The limit on the text (`parse::guard`) suits only the parse
+//! pool's large stacks. Other threads see at most `DEPTH_MAX` levels, enforced here for local
+//! queries and in `codec` for those from peers.
 //!
-//! What people write long is not deep: AND, OR and IN are lists already, and a chain of operators that
-//! nest to the left, `a + b + c ..`, becomes a list of steps (`ExprKind::Steps`) when it is longer than
-//! `CHAIN_MIN`. Shorter ones stay trees. Conditions that planners look for (AND, comparisons) end
-//! a chain, so that they find them.
+//! Long hand-written expressions stay shallow. AND, OR and IN are lists, and a left-nested chain
+//! such as `a + b + c ..` becomes a list of steps (`ExprKind::Steps`) beyond `CHAIN_MIN`. Shorter
+//! chains stay trees. AND and comparisons end a chain, so that planners can find them.
 
 use phantom_base::Result;
 use phantom_types::TypeId;

@@ -1,4 +1,4 @@
-//! FOR UPDATE and its like: what a query locks of the rows that it returns.
+//! Locking clauses such as FOR UPDATE: the locks that a query takes on the rows it returns.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,13 +1,13 @@
 //! A statement after binding: typed, without names, overloads or implicit casts.
 //!
-//! The binder is its only maker. It travels between nodes inside a fragment (`codec`), where
-//! it is checked again, for a fragment is input. Column numbers and types are those of the
-//! descriptor version that each relation names.
+//! Only the binder creates one. It travels between nodes inside a fragment (`codec`), and is
+//! validated again as untrusted input. Column numbers and types are those of the descriptor version
+//! that each relation names.
 //!
 //! In a grouped query (`Query::grouping`) everything above the grouping - targets, HAVING, sort
 //! keys - refers to the groups only: by `GroupKey` and `AggregateRef`, never by `Column`.
 //!
-//! How deep it nests is bounded (`depth`), for whoever walks it recurses.
+//! Nesting is bounded (`depth`), because traversals recurse.
 
 mod analysis;
 pub mod codec;

@@ -1,11 +1,11 @@
-//! Queries inside queries, and the rows of FROM that are no table's.
+//! Subqueries, and FROM items other than tables.
 //!
-//! Relations are numbered once for the whole statement: tables from 0, all others from `DERIVED` on. So
-//! a column means the same wherever it stands, and parts of a query can move into another.
+//! Relations are numbered once per statement: tables from 0, all others from `DERIVED`. A column
+//! reference therefore means the same everywhere, and parts of one query can move into another.
 //!
-//! What a nested query reads of the rows around it is handed in (`Nested::outer`): inside it stands as
-//! the column that it is outside, and whoever runs the query puts a value in its place. Thus a walk over
-//! the operands of an expression meets all that the expression reads, and none of what is read inside.
+//! A subquery lists its outer references in `Nested::outer`. Inside, they appear as the outer
+//! columns, and the executor substitutes their values. A walk over an expression's operands thus
+//! finds every column that it reads, except those internal to a subquery.
 
 use phantom_base::{Map, Set};
 use phantom_types::TypeId;

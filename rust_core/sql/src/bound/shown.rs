@@ -1,8 +1,8 @@
-//! Bound expressions as PostgreSQL prints them (its `ruleutils.c`): in constraints and in plans.
+//! Prints bound expressions as PostgreSQL's `ruleutils.c` does, for constraints and plans.
 //!
-//! - There are brackets around every operator, or as few as `\d` and EXPLAIN want.
-//! - Casts are shown, whoever wrote them: what is read again is the same expression.
-//! - What an expression reads has its name from who asks.
+//! - Parentheses go around every operator, or only where needed for `\d` and EXPLAIN.
+//! - Implicit casts are printed too, so the text parses to the same expression.
+//! - The caller supplies the names of columns.
 
 use std::fmt::{self, Write as _};
 

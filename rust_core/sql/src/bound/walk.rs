@@ -1,8 +1,8 @@
-//! Walks through bound queries, to read them and to change them.
+//! Traversals that read or modify bound queries.
 //!
-//! An expression's operands are what it reads where it stands; a query inside it is none of them, but
-//! what is handed in to that query is. So is a query's own part of the whole: its expressions and those
-//! of its *parts*, which read the same rows around them. Only `for_each_query` goes further inside.
+//! An expression's operands include a subquery's outer references, but not the subquery itself.
+//! Likewise, a walk over a query covers its expressions and those of its *parts*, which share its
+//! outer rows. Only `for_each_query` descends into subqueries.
 
 use phantom_types::catalog::{self, Volatility};
 use phantom_types::{Category, TypeId};

@@ -1,7 +1,7 @@
-//! OVER: values that are made of a row and of those beside it.
+//! Bound window functions (OVER).
 //!
-//! They are made once rows are grouped, and before DISTINCT, ORDER BY and LIMIT. What stands for one in an
-//! expression is a column: each window has a number as relations have, and its calls are its columns.
+//! They are computed after grouping, and before DISTINCT, ORDER BY and LIMIT. Each window is
+//! numbered like a relation, and expressions refer to its calls as columns.
 
 use phantom_types::TypeId;
 

@@ -1,6 +1,7 @@
-//! CHECK constraints, and what indexes are over, by the columns that they are about. Their texts have `$3`
-//! for the third one, so that a column can get another name. Stored expressions, defaults too, name relations
-//! by OID.
+//! Stored CHECK constraints and index expressions.
+//!
+//! Their texts refer to columns by number, such as `$3`, so that columns can be renamed. Stored
+//! expressions, including defaults, refer to relations by OID.
 
 use phantom_base::Set;
 use phantom_types::quoted;

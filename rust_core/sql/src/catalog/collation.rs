@@ -1,6 +1,6 @@
-//! Collations: PostgreSQL's that order texts by their bytes, as keys are ordered everywhere.
+//! The supported collations: those of PostgreSQL that sort by bytes, as keys do.
 //!
-//! They differ in which letters have two cases: under `C`, `POSIX` and `ucs_basic` those of ASCII.
+//! They differ only in case mapping, which `C`, `POSIX` and `ucs_basic` limit to ASCII.
 
 use phantom_base::{Error, Result, sqlstate};
 

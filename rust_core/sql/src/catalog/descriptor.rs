@@ -1,4 +1,4 @@
-//! A table as the catalog describes it: a row beside its rows, and its CBOR form.
+//! A table's descriptor, which is stored as a catalog row, and its CBOR form.
 //!
 //! The form is an array, its fields in the order of the struct, led by a format number; a newer
 //! node may append fields, which an older one skips. Python reads the same bytes

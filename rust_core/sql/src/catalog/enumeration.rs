@@ -1,8 +1,8 @@
-//! An enumerated type: its labels, in their order.
+//! An enum type and its ordered labels.
 //!
-//! Its OID is even, and that of its array type is the next one, so a `TypeId` tells the two apart from the
-//! number alone. Rows hold *positions* (`phantom_types::Label`), which no change of the type touches: labels
-//! come between others, and get other names, and never go.
+//! Its OID is even and its array type has the next one, so a `TypeId` alone tells them apart. Rows
+//! store *positions* (`phantom_types::Label`), which never change: labels can be inserted and
+//! renamed, but not removed.
 
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;

@@ -1,5 +1,5 @@
-//! A schema of SQL: what the names of tables are in. PostgreSQL calls its rows namespaces, and so do
-//! we: a *schema change* is something else.
+//! An SQL schema. As in PostgreSQL it is called a namespace, to avoid confusion with a *schema
+//! change*.
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};

@@ -1,8 +1,10 @@
-//! Whatever the catalog describes: each is a row of one relation, in CBOR that begins with the same
-//! fields: format, OID, version, storage id, colocation set, kind, schema, name.
+//! Catalog objects of every kind.
 //!
-//! An object has a *schema key* that says its version, and names that nothing else of its schema has.
-//! Schemas themselves are named in the schema without a name.
+//! Each is a row of one relation, in CBOR that starts with the same fields: format, OID, version,
+//! storage id, colocation set, kind, schema, name.
+//!
+//! An object has a *schema key* that holds its version, and names that are unique in its schema.
+//! The names of schemas live in the schema whose name is empty.
 
 use std::convert::Infallible;
 

@@ -1,7 +1,8 @@
-//! A map cut into pieces that its versions share: a change copies one piece and the list of them.
+//! A copy-on-write map in pieces that its versions share. A change copies one piece and the list
+//! of pieces.
 //!
-//! Which piece a key belongs to is the caller's to say, the same each time. With pieces of bounded
-//! size a change costs a part of what a whole copy would.
+//! The caller assigns each key to a piece, and must do so consistently. With pieces of bounded
+//! size, a change costs a fraction of a full copy.
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;

@@ -1,7 +1,7 @@
-//! What else a table's descriptor says: indexes over its rows, and what holds of these.
+//! The indexes and constraints in a table's descriptor.
 //!
-//! An index is a relation of its own beside the table: whoever writes a row writes its entries in the same
-//! transaction (`docs/internals/catalog.md`).
+//! An index is a separate relation, whose entries are written in the same transaction as the row
+//! (`docs/internals/catalog.md`).
 
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;

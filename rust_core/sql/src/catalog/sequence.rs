@@ -1,6 +1,6 @@
 //! A sequence as the catalog describes it, and its part of a descriptor's CBOR form.
 //!
-//! How far it is stands elsewhere, in a row of its own that no transaction takes back.
+//! The current value is in a separate row, which is never rolled back.
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::encode::Write;

@@ -1,7 +1,7 @@
-//! Views: the text of a query, and its tables and types as they were when it was made.
+//! Views: a query's text, with its tables and types as of the view's creation.
 //!
-//! Names in the text mean what they meant then, whatever the tables, their columns, types and their labels are
-//! called now; columns and labels that have come since are not seen by it.
+//! Names in the text keep their original meaning when tables, columns, types or labels are renamed.
+//! The view does not see columns and labels added later.
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};

@@ -1,4 +1,4 @@
-//! What a table says of its rows: NOT NULL, then its CHECK constraints.
+//! Checks a row against its table's constraints: NOT NULL, then CHECK.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Datum, EvalContext};

@@ -1,11 +1,11 @@
-//! Entries of indexes: under which keys they are, and what becomes of them when rows do.
+//! Index entries: their keys, and their maintenance when rows change.
 //!
-//! - A key is the values of the index's columns. Where rows may be equal in them, as in an index that is not
-//!   unique or with a NULL, the row's key stands behind: the entry belongs to that row alone, and whoever
-//!   has the row may write it. Other entries belong to whoever comes first, and are compared.
-//! - What stands there is the key of the row.
-//! - A row of which the index's own condition is not true has no entry.
-//! - A statement leaves the old entries of all rows that it changes before others come in their place.
+//! - A key holds the indexed values. Where those may repeat (a non-unique index, or a NULL), the
+//!   row's key is appended, so only that row's writer touches the entry. Other entries are
+//!   contended, and are checked for conflicts.
+//! - An entry's value is the row's key.
+//! - A row that fails a partial index's predicate has no entry.
+//! - A statement removes the old entries of all changed rows before it adds new ones.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};

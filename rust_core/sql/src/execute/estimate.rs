@@ -1,11 +1,11 @@
-//! How many rows a step of a plan has, as far as ANALYZE has seen its tables.
+//! Cardinality estimates for plan steps, from the statistics of ANALYZE.
 //!
-//! - Of a condition on one column its statistics say for which part of the rows it is true; conditions are taken to
-//!   have nothing to do with each other, but for two ends of one range. Values are compared by their keys.
-//! - A join on equal values finds those of the side that has fewer different ones (Selinger et al., "Access Path
-//!   Selection in a Relational Database Management System", 1979).
-//! - What cannot be estimated is not guessed. A condition of which nothing is known may leave all rows: what comes
-//!   of it is the most that there can be. Where nothing can be said at all there is no estimate.
+//! - A condition's selectivity comes from its column's statistics. Conditions count as independent,
+//!   except for the two ends of a range. Values are compared by their key encoding.
+//! - An equi-join matches the values of the side with fewer distinct ones (Selinger et al., "Access
+//!   Path Selection in a Relational Database Management System", 1979).
+//! - Nothing is guessed. A condition of unknown selectivity keeps all rows, which gives an upper
+//!   bound. Without any information there is no estimate.
 #![expect(
     clippy::cast_precision_loss,
     clippy::cast_sign_loss,

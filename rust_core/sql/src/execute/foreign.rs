@@ -1,4 +1,4 @@
-//! Foreign keys: where the parent of a row is looked for, and what is told where it is missing or missed.
+//! Foreign keys: where to look up a row's parent, and the errors for violations.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Set, sqlstate};

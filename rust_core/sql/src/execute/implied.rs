@@ -1,11 +1,12 @@
-//! Whether a condition is true of all rows of which others are. A scan may read an index with a condition only
-//! then: rows of which that is not true have no entries, and nobody would miss them.
+//! Predicate implication: a scan may use a partial index only if its conditions imply the
+//! predicate.
 //!
-//! What cannot be shown in a few steps is not implied: another way to the rows is only slower. (PostgreSQL's
-//! `predtest.c` knows more.)
+//! Otherwise it would silently miss rows. An implication that a few steps cannot prove counts as
+//! false, which only costs speed. (PostgreSQL's `predtest.c` proves more.)
 //!
-//! - A row is wanted if a condition is true, neither false nor NULL.
-//! - Expressions are compared as `bare` leaves them, and ranges by the keys of their ends.
+//! - A row qualifies if a condition is true, and not if it is false or NULL.
+//! - Expressions are compared after normalisation by `bare`, and ranges by the keys of their
+//!   bounds.
 
 use phantom_base::Set;
 use phantom_types::catalog;

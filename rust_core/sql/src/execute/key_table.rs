@@ -1,4 +1,4 @@
-//! Distinct keys under dense numbers: what grouping, DISTINCT, joins and IN look values up in.
+//! A hash table that gives distinct keys dense numbers, for grouping, DISTINCT, joins and IN.
 //!
 //! Open addressing with linear probing over a power of two of slots, at most half of them taken;
 //! keys lie one behind the other in one allocation. A key is the encoding of its values

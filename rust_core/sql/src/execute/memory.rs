@@ -1,5 +1,5 @@
-//! The memory account of one fragment: operators reserve before they keep. What they reserve is drawn
-//! on the node's account, in steps, and goes back with the fragment.
+//! A fragment's memory account. Operators reserve memory before they buffer rows. Reservations are
+//! drawn from the node's account in increments, and released with the fragment.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{QueryMemory, Share};

@@ -1,7 +1,7 @@
-//! A stable merge sort that stops and goes on: the rows of a step are all that it looks at at once.
+//! A stable merge sort that can be suspended between execution steps.
 //!
-//! Runs of 1,024 numbers are sorted first, then merged two by two, pass after pass. A merge may
-//! stop after any number, so that a sort of millions holds up nobody for longer than any step.
+//! Runs of 1,024 row numbers are sorted, then merged pairwise in passes. A merge can pause after
+//! any element, so sorting millions of rows never blocks other work for longer than one step.
 
 use std::cmp::Ordering;
 

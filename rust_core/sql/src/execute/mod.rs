@@ -1,8 +1,9 @@
-//! What runs bound queries: the storage that it reads through, and the writes that it hands back.
+//! The executor of bound queries, with the storage traits that it reads and the writes that it
+//! returns.
 //!
-//! Nothing here writes: a fragment reads one snapshot and returns the rows that it wants to write
-//! together with the version of each that it saw. Whoever leads the group checks those versions
-//! under its latches, and commits or has the statement run again.
+//! The executor never writes. A fragment reads one snapshot, and returns the rows to write with the
+//! version that it read of each. The group's leader validates those versions under its latches,
+//! then commits or has the statement retried.
 
 mod build;
 mod check;

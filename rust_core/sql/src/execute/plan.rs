@@ -1,20 +1,19 @@
-//! How the tables of a query are joined: which conditions go where, and in which order.
+//! Join planning: the placement of conditions, and the join order.
 //!
-//! Inner joins, those of ON and of commas alike, are one set of items under one set of conditions
-//! (with WHERE). A condition goes to the item whose columns are all that it reads; what remains
-//! joins: an equality of two sides becomes a hash key, the rest is checked on pairs. Items are
-//! joined in the order of FROM, but one that an equality connects comes before one that none does.
+//! Inner joins (ON or commas) and WHERE are flattened into one set of items and conditions. A
+//! condition on a single item is pushed down to it. An equality between two sides becomes a hash
+//! key, and the rest is checked on pairs. Items join in FROM order, but those connected by an
+//! equality go first.
 //!
-//! Any other join is one item. Conditions of ON on its right side alone go there; conditions from
-//! above on its left side alone go through to it; others from above stay above. Nothing goes to a side
-//! of a full join.
+//! Any other join is one item. ON conditions on only its right side are pushed there. Outer
+//! conditions on only its left side are pushed there, and others stay above. Nothing is pushed into
+//! a full join.
 //!
-//! Conditions on the same rows are checked in the order of what they cost, those without columns
-//! before all others, then in that of FROM and WHERE.
+//! Conditions on the same rows are checked cheapest first, starting with those that read no
+//! columns. Ties keep the order of FROM and WHERE.
 //!
-//! The right side of each join is the one that is built. Where statistics say how many rows there are, that is the
-//! smaller one, and inner joins begin with those that have small results. Where they do not, all stays as it is
-//! written.
+//! The right side of each join is the build side. With statistics, that is the smaller side, and
+//! inner joins with small results come first. Without statistics, the written order stays.
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 

@@ -1,8 +1,8 @@
-//! Where a long text can be cut, so that a script is parsed piece by piece.
+//! Splits a long script into chunks that can be parsed separately.
 //!
-//! A chunk ends behind a semicolon outside of all brackets. From the word ATOMIC on nothing is cut:
-//! the body of a function has semicolons of its own. What is no string, comment or bracket to `tokens`
-//! is none to the grammar either, so that chunks have the statements of the whole.
+//! A chunk ends after a semicolon outside all brackets. Nothing is split after the word ATOMIC,
+//! because a function body has its own semicolons. `tokens` agrees with the grammar on strings,
+//! comments and brackets, so the chunks contain the same statements as the whole.
 
 use super::tokens::{Token, Tokens};
 

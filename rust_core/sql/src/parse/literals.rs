@@ -1,8 +1,8 @@
-//! Texts without their literals: what clients send that write values into their statements.
+//! Replaces literals with parameters, for clients that write values into their statements.
 //!
-//! `SELECT v FROM t WHERE k = 17` and `.. k = 18` are one statement with another value: its *shape* is
-//! `.. k = $1`. Here only letters are looked at, and whatever is not plain is left as it is: whether a shape
-//! means what its text does is `bind::shape`'s to say.
+//! `SELECT v FROM t WHERE k = 17` and `.. k = 18` share the *shape* `.. k = $1`. This pass is
+//! purely lexical, and leaves anything unusual unchanged. `bind::shape` checks that a shape means
+//! the same as its text.
 
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 

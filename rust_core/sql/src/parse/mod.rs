@@ -2,9 +2,9 @@
 //!
 //! - `guard` bounds the depth of a statement before the grammar sees it, so that no text can end
 //!   the process by exhausting a stack.
-//! - `chunk` cuts long scripts, which are parsed piece by piece: others want the pool too.
+//! - `chunk` cuts long scripts, which are parsed piece by piece: the parse pool is shared.
 //! - `values` reads long lists of constant rows without the grammar.
-//! - `literals` takes the values out of a text: others have the same statement.
+//! - `literals` replaces literals with parameters, so that similar texts share a plan.
 //! - `ffi` calls the grammar and keeps the position of an error.
 //! - Parsing and everything that walks the tree (binding, dropping it) belong on a thread with
 //!   `STACK_BYTES` of stack: the parse pool. The pool is fixed, for each thread that ever parses

@@ -1,4 +1,4 @@
-//! The tokens of a text, told apart just as far as brackets and ends of statements need.
+//! A minimal tokenizer, sufficient to find brackets and the ends of statements.
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Token {

@@ -1,12 +1,12 @@
-//! Long lists of rows of plain constants: INSERT as programs write it.
+//! A fast path for INSERTs with long VALUES lists of plain constants.
 //!
-//! The grammar takes most of the time that such a statement takes: its tree is written out and read
-//! back node by node. So the rows behind the first are taken out of the text, read here, and put into
-//! the tree that the grammar makes of the rest. If something comes behind them, blanks stand where
-//! they were: it keeps its place, and so do errors.
+//! The grammar dominates the cost of such statements, because its tree is serialised and decoded
+//! node by node. So all rows after the first are cut from the text, parsed here, and added to the
+//! tree of the remainder. If text follows them, they are replaced by blanks to preserve error
+//! positions.
 //!
-//! Only what is certain to mean the same is read here: numbers without exponents, strings without a
-//! prefix, NULL, in the first statement of a text. With anything else the grammar reads all of it.
+//! Only unambiguous constants in a text's first statement qualify: numbers without exponents,
+//! strings without a prefix, and NULL. Otherwise the grammar parses everything.
 
 use std::ops::Range;
 
@@ -17,8 +17,8 @@ const TEXT_BYTES_MIN: usize = 2 << 10;
 /// A list of at least so many rows is.
 const ROWS_MIN: usize = 16;
 
-/// The constants of a row. A `Node` has room for the largest of all statements, and is slow to move: each is
-/// made once, where it stays.
+/// The constants of a row. A `Node` is as large as the largest statement and slow to move, so each
+/// is built once, in its final place.
 type Row = Vec<AConst>;
 
 /// A text without its rows but the first, and those rows.

@@ -1,11 +1,11 @@
 //! Point plans: statements by primary key, which need no planner and no operator tree.
 //!
-//! `classify` decides once, when a statement is bound; `PointPlan` then runs it for each set of
-//! parameters: the keys that it touches, known before anything is read, and what becomes of each
-//! row found under them. Shapes: SELECT, UPDATE and DELETE by a whole key (`=`, or `IN` on a key of
-//! one column), INSERT of up to `ROWS_MAX` rows, SELECT without FROM. What an INSERT has in unique indexes are
-//! keys that it touches, and so are their parents'. A row that is changed is not known before it is read, and so are no entries of it that
-//! somebody else may want: such a statement is none of these.
+//! `classify` decides at bind time. For each set of parameters, `PointPlan` computes the keys
+//! before any read, and then the effect on each row found. The supported forms are SELECT, UPDATE
+//! and DELETE by a whole key (`=`, or `IN` on a one-column key), INSERT of up to `ROWS_MAX` rows,
+//! and SELECT without FROM. An INSERT's keys include its unique index entries and its parent rows.
+//! A statement that changes contended index entries of an existing row does not qualify: those keys
+//! are unknown until the row is read.
 
 mod classify;
 mod run;

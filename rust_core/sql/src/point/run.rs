@@ -1,5 +1,5 @@
-//! Runs a point plan: first what it touches, then, for each key, what becomes of the row found there.
-//! No expression is evaluated by both.
+//! Runs a point plan in two phases: computes the keys, then the effect on the row under each key.
+//! No expression is evaluated in both phases.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};

@@ -1,4 +1,5 @@
-//! CREATE TYPE .. AS ENUM, ALTER, DROP and COMMENT ON TYPE. Types have their names beside those of tables.
+//! CREATE TYPE .. AS ENUM, and ALTER, DROP and COMMENT ON TYPE. Types share a namespace with
+//! tables.
 
 use phantom_base::{Error, Result, Set, sqlstate};
 

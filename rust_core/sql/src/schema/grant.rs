@@ -1,4 +1,4 @@
-//! GRANT and REVOKE of rights to tables, sequences, schemas and databases.
+//! GRANT and REVOKE of privileges on tables, sequences, schemas and databases.
 
 use phantom_types::Right;
 

@@ -1,6 +1,6 @@
-//! Schema changes as they were bound: what the control plane makes new descriptors of.
+//! Bound schema changes, from which the control plane makes new descriptors.
 //!
-//! A change names tables; whoever has it carried out adds their descriptors, as its transaction sees
+//! A change refers to tables by name. The caller adds their descriptors, as its transaction sees
 //! them.
 
 mod database;

@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP SCHEMA. Schemas are named in the schema without a name.
+//! CREATE, ALTER and DROP SCHEMA. The names of schemas live in the schema whose name is empty.
 
 use super::write::Out;
 use super::{TableName, Written};

@@ -1,6 +1,6 @@
-//! Who may make a schema change: the owners of what changes, and whoever may make something in a schema.
+//! Privilege checks for schema changes: ownership of the object, or CREATE on the schema.
 //!
-//! Of roles and of what is granted the control plane decides, which knows who has given what.
+//! The control plane checks changes to roles and grants, because it knows the grantors.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Right, is_temporary};

@@ -1,4 +1,4 @@
-//! How schema changes are told to the control plane: CBOR, which `phantomdb/catalog/changes.py` reads.
+//! Encodes schema changes as CBOR for the control plane (`phantomdb/catalog/changes.py`).
 
 use std::convert::Infallible;
 

@@ -1,7 +1,9 @@
-//! `current_setting`, `set_config`, `currval`, `lastval`, and what a session is: just before a statement runs,
-//! their calls become what the session answers. So does the name of a sequence that is looked up then.
+//! Calls that depend on the session: `current_setting`, `set_config`, `currval`, `lastval` and
+//! others.
 //!
-//! So nobody else has to know what is the session's. Arguments that rows have, which no client has, are refused.
+//! Just before a statement runs, the session replaces these calls with their values, and resolves
+//! sequence names that are looked up at run time. The executor thus needs no session state.
+//! Arguments that depend on rows are refused; no known client uses them.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};

@@ -1,4 +1,4 @@
-//! SET CONSTRAINTS: which foreign keys a transaction checks at other times than they say themselves.
+//! SET CONSTRAINTS: a transaction's overrides of when foreign keys are checked.
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;

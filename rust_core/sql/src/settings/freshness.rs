@@ -1,5 +1,5 @@
-//! `phantom.follower_reads`, `phantom.read_staleness` and `phantom.session_token`: how new what a session reads
-//! has to be.
+//! `phantom.follower_reads`, `phantom.read_staleness` and `phantom.session_token`: the freshness
+//! that a session requires of its reads.
 
 use phantom_base::{Map, Timestamp};
 

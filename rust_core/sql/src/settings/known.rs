@@ -1,4 +1,4 @@
-//! The table of settings: those of ours, and the names of those that PostgreSQL has beside them.
+//! The table of supported settings, and the names of PostgreSQL's other settings.
 
 use super::freshness::{FOLLOWER_READS, READ_STALENESS, READ_STALENESS_DEFAULT, SESSION_TOKEN};
 use super::networks::LOGIN_FROM;

@@ -1,8 +1,8 @@
-//! The settings of a session: names, types, ranges, defaults, and what each does here.
+//! A session's settings: names, types, ranges, defaults and effects.
 //!
-//! A setting is *in effect* or *recorded*. Recorded ones are kept and shown because clients set
-//! them, and are only such as cannot change an answer: planner switches, memory hints, timeouts of
-//! things that do not exist yet. A value that would have to change an answer and cannot is refused.
+//! A setting is either *in effect* or only *recorded*. Recorded settings are stored and shown
+//! because clients set them, and cannot affect results: planner switches, memory hints, timeouts of
+//! absent features. An unsupported value that would affect results is refused.
 
 use std::sync::LazyLock;
 

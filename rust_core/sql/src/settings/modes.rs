@@ -1,4 +1,4 @@
-//! The `transaction_` settings, and what a transaction may change no more once it has come so far.
+//! The `transaction_` settings, and the point after which a transaction may no longer change them.
 
 use phantom_base::{Error, Result, sqlstate};
 

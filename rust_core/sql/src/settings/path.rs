@@ -1,7 +1,7 @@
-//! `search_path`: where names without a schema are looked for, and where tables are made.
+//! `search_path`: the schemas in which unqualified names are resolved and tables are created.
 //!
-//! The system catalog stands before it, named or not, and before that the schema of the session's temporary
-//! tables, unless it is named. A schema that does not exist is passed over.
+//! The session's temporary schema comes first unless it is listed. The system catalog precedes the
+//! listed schemas in any case. Schemas that do not exist are skipped.
 
 use phantom_base::sync::Arc;
 use phantom_types::{TEMPORARY, is_temporary};

@@ -1,5 +1,4 @@
-//! Whom a session is: the role that began it, the one that it is said to be of, and the one whose rights it
-//! has now.
+//! A session's roles: the authenticated role, the session user and the current role.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};

@@ -1,5 +1,5 @@
-//! Bound queries made flat, as far as their answers stay the same: what is joined instead of nested needs
-//! no run of its own for each row, and its conditions reach the scans.
+//! Flattens bound queries without changing their results. A subquery that becomes a join does not
+//! run once per row, and its conditions reach the scans.
 //!
 //! - `pull_up`: a subquery of FROM that only filters and computes becomes part of the query around it.
 //! - `semi_join`: EXISTS and IN among the conditions of WHERE become joins that keep rows with a partner,

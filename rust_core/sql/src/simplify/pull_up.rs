@@ -1,6 +1,6 @@
 //! Subqueries of FROM that only filter and compute become part of the query around them.
 //!
-//! On the side of an outer join that may be without a partner a column must be NULL then, so only plain
+//! On the nullable side of an outer join, unmatched rows need NULL in every column, so only plain
 //! columns are pulled up there, and the conditions of the subquery become those of the join.
 
 use super::{Values, all_of, conjuncts, handed, replace, replace_in};

@@ -1,8 +1,8 @@
-//! EXISTS and IN among the conditions of WHERE, as joins.
+//! Turns EXISTS and IN conditions of WHERE into semi joins.
 //!
-//! `EXISTS (SELECT .. FROM b WHERE c)` keeps the rows that have a partner in `b` under `c`, whose columns
-//! of outer rows are then those of the join's left side. `a IN (query)` is such a query already. NOT
-//! EXISTS keeps the others; NOT IN is no join, for NULLs.
+//! `EXISTS (SELECT .. FROM b WHERE c)` keeps the rows with a match in `b` under `c`, whose outer
+//! references become columns of the join's left side. `a IN (query)` is already bound in this form.
+//! NOT EXISTS becomes an anti join. NOT IN does not, because of its NULL semantics.
 
 use super::{all_of, conjuncts, handed, joined, replace};
 use crate::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Subquery, SubqueryKind};

@@ -1,11 +1,11 @@
-//! What a sample says of a column: PostgreSQL's figures, computed as its documentation of `pg_stats` and the papers
-//! that it names have them, so that whoever knows those reads these.
+//! Computes column statistics from a sample, as PostgreSQL's documentation of `pg_stats` defines
+//! them.
 //!
-//! - How many different values there are in all is estimated by how many were met once (the estimator Duj1 of Haas
-//!   and Stokes, "Estimating the Number of Classes in a Finite Population", 1998). If they are more than a tenth
-//!   of the rows, they are taken to grow with these.
-//! - A value is a common one if all are, or if it is more frequent than what is left for those that are not, by more
-//!   than the sample may err.
+//! - The number of distinct values is estimated from those seen once (the estimator Duj1 of Haas
+//!   and Stokes, "Estimating the Number of Classes in a Finite Population", 1998). Above a tenth of
+//!   the rows, it is assumed to grow with the table.
+//! - A value counts as common if all values do, or if its frequency exceeds that of the remaining
+//!   values by more than the sampling error.
 #![expect(
     clippy::cast_precision_loss,
     clippy::cast_possible_wrap,

@@ -1,14 +1,13 @@
-//! What ANALYZE has found out about tables: how many rows they have, and what is in their columns.
+//! Table statistics from ANALYZE: row counts and the distributions of columns.
 //!
-//! - It is a row of its own beside a table's descriptor, under the table's OID, and no part of that: whoever writes
-//!   the table is not bound anew for it.
-//! - It was true when the table was read. So it says how something is done, and never what comes of it.
-//! - Values stand with their keys (`codec::key`), which are equal and sort as they do: whoever compares values with
-//!   them compares bytes.
+//! - They are a separate catalog row under the table's OID, and not part of the descriptor, so
+//!   updating them does not rebind writes to the table.
+//! - They may be stale, so they affect plans but never results.
+//! - Values are stored with their order-preserving keys (`codec::key`), and compared as bytes.
 //!
 //! ```text
-//! sample  rows that stand for all     figures  what they say of a column
-//! stored  how it is written           shown    how people see it: `pg_stats`
+//! sample  reservoir sampling     figures  column statistics from a sample
+//! stored  the stored format      shown    the `pg_stats` view
 //! ```
 
 mod figures;

@@ -1,4 +1,4 @@
-//! Rows that stand for all: each row that was seen is among them with the same chance, however many there are
+//! Reservoir sampling: every row has the same chance of being kept, however many there are
 //! (algorithm R; Vitter, "Random Sampling with a Reservoir", 1985).
 
 use phantom_base::{Random, SeededRandom};

@@ -1,4 +1,4 @@
-//! `pg_stats`: what ANALYZE has found out about columns.
+//! `pg_stats`: the column statistics collected by ANALYZE.
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;

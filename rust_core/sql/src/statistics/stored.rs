@@ -1,4 +1,4 @@
-//! How statistics are written: CBOR, in which values are rows of one type (`codec::row`).
+//! The stored format of statistics: CBOR, in which values are rows of one type (`codec::row`).
 //!
 //! ```text
 //! statistics  [format, rows | null, bytes, stored bytes, [column..]]

@@ -1,5 +1,5 @@
-//! Tables, their columns, keys and indexes: `pg_class` and what belongs to its rows, and the clauses and
-//! statements that would make keys and indexes anew.
+//! `pg_class` and related catalogs of tables, columns, keys and indexes, and the SQL definitions of
+//! keys and indexes.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

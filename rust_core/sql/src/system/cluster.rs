@@ -1,4 +1,4 @@
-//! What stands around tables: schemas, the database, roles, and what tables and functions are written in.
+//! System catalogs of schemas, databases, roles, access methods and languages.
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;

@@ -1,4 +1,4 @@
-//! Functions, aggregates and operators: what the binder chooses among, as `pg_proc` and `pg_operator`.
+//! `pg_proc` and `pg_operator`: the functions, aggregates and operators that the binder knows.
 
 use phantom_agg::AGGREGATES;
 use phantom_base::Result;

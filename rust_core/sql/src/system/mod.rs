@@ -1,19 +1,19 @@
-//! The relations of `pg_catalog` and `information_schema`, which the executor reads as it reads any table.
+//! The relations of `pg_catalog` and `information_schema`, which the executor reads like any table.
 //!
 //! ```text
-//! relations  what they look like      classes      tables, columns, keys, indexes
-//! rows       how rows are made        types        types, collations, operator classes, casts
+//! relations  their descriptors        classes      tables, columns, keys, indexes
+//! rows       building rows            types        types, collations, operator classes, casts
 //! storage    how a query reads them   functions    functions and operators
 //! numbers    OIDs of keys             cluster      schemas, the database, roles
-//! sequences  sequences and defaults    information  information_schema
-//! live       what happens now: sessions, locks, replicas, shards
+//! sequences  sequences and defaults   information  information_schema
+//! live       live state: sessions, locks, replicas, shards
 //! ```
 //!
-//! - They have descriptors and no rows that are stored: a query that reads one has its rows made from the
-//!   catalog that it sees, once. Which statement reads what is nobody's matter but the binder's.
-//! - One without a line in `MAKERS` is empty, for what it lists does not exist in this release. Where that
-//!   cannot be said, the relation is not in the list, and naming it is `0A000`.
-//! - Nobody writes them: the binder refuses it.
+//! - They have descriptors but no stored rows. Rows are generated once per query, from its catalog
+//!   snapshot. Only the binder tracks which statement reads which relation.
+//! - A relation without an entry in `MAKERS` is empty, because this release has no such objects.
+//!   Where an empty result would be wrong, the relation is not listed and using it is `0A000`.
+//! - The binder refuses writes to them.
 
 mod classes;
 mod cluster;

@@ -1,8 +1,8 @@
-//! OIDs of what has no descriptor of its own.
+//! OIDs for objects without their own descriptor.
 //!
-//! A table takes two numbers: its OID, and that of its storage, which TRUNCATE changes. Its primary key is
-//! an index and a constraint, which clients tell apart by OIDs that never change. They are the table's with
-//! a bit that no table's has: numbers are given out in order, and half a milliard of tables is beyond us.
+//! A table takes two numbers: its OID, and its storage id, which TRUNCATE changes. Clients also
+//! expect stable OIDs for its primary key's index and constraint. These are the table's OID with a
+//! high bit set. Numbers are assigned in order, so a collision would take half a billion tables.
 
 /// The bit of an index.
 const INDEX: u32 = 1 << 30;

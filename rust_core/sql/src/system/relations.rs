@@ -1,11 +1,11 @@
-//! What the system's relations look like: a descriptor each, as a user's table has one.
+//! The descriptors of system relations.
 //!
-//! `relations.txt` has them: a line with schema, name, OID and kind, then its columns, `name:type`. `?`
-//! behind the type of a table's column lets NULL in; behind `=` stands what a row has that says nothing
-//! of the column, `~` for a blank.
+//! `relations.txt` defines each: a line with schema, name, OID and kind, then its columns as
+//! `name:type`. A `?` after the type makes a table's column nullable. A default value follows `=`,
+//! with `~` for a blank.
 //!
-//! Columns and numbers are those of PostgreSQL 15. Where it has a type that this release lacks, there
-//! stands one with the same text: the base of a domain, `oid` for `xid`, `text` for `pg_node_tree`.
+//! Columns and OIDs are those of PostgreSQL 15. An unsupported type is replaced by one with the
+//! same text form: a domain's base type, `oid` for `xid`, `text` for `pg_node_tree`.
 
 use std::sync::OnceLock;
 

@@ -1,4 +1,4 @@
-//! Rows of the system's relations as they are made: named values beside those that a column has anyway.
+//! Builds rows of system relations from named values and column defaults.
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;

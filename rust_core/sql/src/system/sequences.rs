@@ -1,4 +1,4 @@
-//! Defaults and sequences: `pg_attrdef`, `pg_sequence`, and what ties one thing to another.
+//! Defaults and sequences: `pg_attrdef`, `pg_sequence`, and dependencies between objects.
 
 use phantom_base::Result;
 use phantom_types::{TypeId, is_temporary, quoted};

@@ -1,4 +1,4 @@
-//! How a query reads the system's relations: their rows stand before the storage of all others.
+//! Storage for system relations: generated rows, layered over the storage of user tables.
 
 use std::collections::btree_map::Entry;
 

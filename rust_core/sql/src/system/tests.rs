@@ -1,4 +1,5 @@
-//! Every relation gives rows that its own descriptor reads, and finds what users have made.
+//! Each system relation's rows must match its descriptor, and list the objects that users
+//! create.
 
 use phantom_types::{Datum, Dictionary, Relations};
 

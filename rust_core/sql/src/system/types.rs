@@ -1,9 +1,8 @@
-//! Types, and what PostgreSQL says of each beside what we need of it: `pg_type`, collations, the operator
-//! classes of indexes, casts.
+//! `pg_type` and the catalogs of collations, operator classes and casts.
 //!
-//! `types.txt` has a line a type: its OID, whether it is passed by value, its alignment, how it is stored,
-//! then the functions that read and write it as text and as binary, that read and write its modifiers, and
-//! that take its elements.
+//! `types.txt` has one line per type: its OID, whether it is passed by value, its alignment, its
+//! storage, then its functions for text and binary input and output, for modifiers, and for
+//! subscripts.
 
 use std::sync::OnceLock;
 

@@ -1,19 +1,19 @@
-//! What PostgreSQL 15 has and we do not, so that asking for it is "not supported" and not "does not
-//! exist": types, operators, functions.
+//! Types, operators and functions of PostgreSQL 15 that are not implemented here.
 //!
-//! Operators and overloads stand for election beside ours: what they win is "not supported", what
-//! they make ambiguous is ambiguous. Otherwise `date + $1` would find its only candidate in
-//! `date + integer`, and a client would be told another type than PostgreSQL's, or an answer where
-//! there is none.
+//! Using one reports "not supported" instead of "does not exist".
 //!
-//! The lists are facts of PostgreSQL 15's own catalogs, sorted, and hold what we have as well; so
-//! they stay as they are when we learn more of them.
+//! These operators and overloads compete with ours in overload resolution, and can win or cause
+//! ambiguity. Otherwise `date + $1` would resolve to its only candidate, `date + integer`, and the
+//! client would get a different type than from PostgreSQL, or a result instead of an error.
 //!
-//! - `operators.txt`: a line an operator of `pg_operator`: name, left operand or `none`, right one.
-//! - `overloads.txt`: a line a function or aggregate of `pg_proc` whose name has several: name,
-//!   arguments. Those that take `internal` are left out, for no statement can call them.
-//! - `functions.txt`: the names of all that statements may call.
-//! - `relations.txt`: a line a table or view of the system schemas, or a domain: schema, name.
+//! The lists are sorted extracts of PostgreSQL 15's catalogs. They include the implemented entries,
+//! so they do not change as we implement more.
+//!
+//! - `operators.txt`: one line per `pg_operator` row: name, left operand or `none`, right operand.
+//! - `overloads.txt`: one line per overloaded function or aggregate of `pg_proc`: name, arguments.
+//!   Those that take `internal` are omitted, since no statement can call them.
+//! - `functions.txt`: the names of all callable functions.
+//! - `relations.txt`: one line per system table, view or domain: schema, name.
 
 mod types;
 

@@ -1,5 +1,7 @@
-//! Types of PostgreSQL 15 that we lack, as far as the choice of overloads looks at them: all of
-//! `pg_type` but arrays, of which there are those that a listed operator or function takes.
+//! Unimplemented types of PostgreSQL 15, with the properties that overload resolution needs.
+//!
+//! The list covers all of `pg_type`, but only those arrays that a listed operator or function
+//! takes.
 
 use phantom_types::TypeId as T;
 

@@ -1,8 +1,7 @@
-//! What things are called in refusals: words that a PostgreSQL user knows, for each kind of node that
-//! the grammar makes.
+//! User-facing names for each kind of syntax node, used in "not supported" errors.
 //!
-//! The table is complete: a kind without words does not compile. Statements whose name depends on
-//! what is inside them (`DROP VIEW`, `GRANT` or `REVOKE`) are refined by `statement`.
+//! The match is exhaustive, so a kind without a name does not compile. `statement` refines names
+//! that depend on a node's content (`DROP VIEW`, `GRANT` or `REVOKE`).
 
 mod object;
 

@@ -1,4 +1,4 @@
-//! Words for kinds of objects, as they stand behind CREATE, ALTER, DROP and COMMENT ON, and for
+//! Names of object kinds, as written after CREATE, ALTER, DROP and COMMENT ON, and of
 //! constraints.
 
 use pg_query::protobuf::{ConstrType, ObjectType};

@@ -1,4 +1,4 @@
-//! The CBOR form of a bound query: what travels in a fragment.
+//! The CBOR encoding of a bound query, as sent to other nodes in a fragment.
 //!
 //! Arrays whose first element is a number: the format of the whole, the tag of an expression. Tags
 //! are never reused; a reader refuses what it does not know. Values travel in PostgreSQL's binary

@@ -1,4 +1,4 @@
-//! Reads bound queries. What it gives is well-formed, no more.
+//! Decodes bound queries. The result is well-formed, but not otherwise validated.
 
 use minicbor::Decoder;
 use minicbor::data::Type;

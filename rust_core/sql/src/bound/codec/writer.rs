@@ -14,7 +14,7 @@ type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
 
 pub(super) struct Writer {
     pub out: Encoder<Vec<u8>>,
-    /// Room for a value, whose length stands before it.
+    /// A scratch buffer for a value, whose length must be written first.
     pub value: Vec<u8>,
 }
 

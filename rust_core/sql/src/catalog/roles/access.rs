@@ -1,7 +1,7 @@
-//! Who may do what with an object: its owner, and whoever was granted something.
+//! Access control for an object: its owner and its granted privileges.
 //!
-//! An owner may do everything, and so may superusers; roles have what the roles have that they inherit from.
-//! What somebody was granted is as PostgreSQL keeps and shows it.
+//! Owners and superusers may do everything, and a role has the privileges of the roles that it
+//! inherits from. Grants are stored and shown as in PostgreSQL.
 
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;

@@ -1,8 +1,8 @@
-//! Databases: each has schemas of its own, with all that is in them; roles are the whole cluster's.
+//! Databases. Each has its own schemas; roles are shared by the whole cluster.
 //!
-//! Descriptors lie side by side, whichever database has what they describe: behind the name of a schema stands
-//! the number of its database, but for the first. Whoever is in a database sees what is there, under the names
-//! that it has there (`seen_from`). Temporary schemas are their sessions' alone, and all see them.
+//! All databases share one catalog. A stored schema name ends with its database's number, except in
+//! the first database. `seen_from` gives a database's objects under their local names. Temporary
+//! schemas belong to sessions, and are visible from every database.
 
 use std::sync::LazyLock;
 

@@ -1,9 +1,8 @@
-//! A role: who may begin sessions, and what it may do in them. Groups are roles that have members.
+//! Roles, which log in and hold privileges. A group is a role with members.
 //!
-//! Databases are the cluster's too (`database.rs`).
-//!
-//! Roles are named beside each other, in a schema of their own that nobody can make. Those that every
-//! cluster has are there without a row; what one says of them holds.
+//! Like databases (`database.rs`), roles are cluster-wide. Their names live in a reserved schema
+//! that users cannot create. Built-in roles exist without a catalog row; if one has a row, the row
+//! wins.
 
 pub mod access;
 pub mod database;

@@ -1,4 +1,4 @@
-//! The operators of rows that are no table's, and of queries inside a query.
+//! Builds the operators for subqueries and for FROM items other than tables.
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_types::{Batch, TypeId};

@@ -1,4 +1,4 @@
-//! The operators of functions in FROM, and of subqueries that read the rows beside them.
+//! Builds the operators for functions in FROM and for LATERAL subqueries.
 
 use phantom_base::{Error, Result, Set};
 use phantom_types::TypeId;

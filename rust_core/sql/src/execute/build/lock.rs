@@ -1,5 +1,5 @@
-//! The operators of FOR UPDATE and its like. The identities of the rows go along with them, behind the
-//! targets, up to what cuts the result: only rows that are returned are locked.
+//! Builds the operators for locking clauses such as FOR UPDATE. Row identities travel as extra
+//! columns after the targets until the result is limited, so only returned rows are locked.
 //!
 //! A query may lock a table inside a subquery of its FROM. The subquery then exports the identities of that
 //! table's rows as extra columns.

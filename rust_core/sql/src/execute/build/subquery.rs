@@ -1,4 +1,4 @@
-//! The values of queries in expressions, beside the rows that the expressions are over.
+//! Builds the operators that add the values of expression subqueries as columns.
 
 use phantom_base::{Error, Result};
 use phantom_types::TypeId;

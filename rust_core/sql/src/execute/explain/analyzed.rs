@@ -1,4 +1,4 @@
-//! What EXPLAIN ANALYZE returns in place of rows: the steps of the plan, with what each has come to.
+//! The output of EXPLAIN ANALYZE: the plan's steps with their measurements.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Nanos, Result};

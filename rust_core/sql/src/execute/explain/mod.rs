@@ -1,7 +1,7 @@
-//! EXPLAIN: how a query is run, as a tree of steps under the names that PostgreSQL has for them.
+//! EXPLAIN: a query's plan as a tree of steps, under PostgreSQL's names.
 //!
-//! It goes through the same plan as the builder (`build`) and asks the same question of each scan, so that
-//! what is told is what is done. There are no costs, and rows only where statistics say how many there are.
+//! It uses the same plan and access path selection as the builder (`build`), so the output matches
+//! execution. It shows no costs, and row estimates only where statistics exist.
 
 mod analyzed;
 mod step;

@@ -1,4 +1,4 @@
-//! The steps of a plan, as texts: for people, and as JSON.
+//! Formats the steps of a plan as text or JSON.
 
 use phantom_base::Nanos;
 use phantom_types::quoted;

@@ -1,9 +1,8 @@
-//! GROUP BY and aggregates: a number for each key, a state for each number.
+//! Hash aggregation: each key gets a group number, and each group a state.
 //!
-//! Rows are absorbed batch by batch: keys are computed and looked up, then each aggregate takes
-//! the whole batch with the numbers of its groups. FILTER narrows the rows of one aggregate;
-//! DISTINCT narrows them to those whose arguments its group has not seen; with ORDER BY they wait until
-//! all are there. Without keys there is one group, also without rows.
+//! For each batch, keys are computed and looked up, then each aggregate consumes the batch with its
+//! group numbers. FILTER and DISTINCT narrow the rows of one aggregate. With ORDER BY, rows are
+//! buffered until the input ends. Without keys there is exactly one group, even for empty input.
 
 use phantom_agg::{Groups, States};
 use phantom_base::Result;

@@ -1,4 +1,4 @@
-//! SELECT DISTINCT, with ON or without: the first row of each key, as rows come.
+//! DISTINCT and DISTINCT ON: streams the first row of each key.
 
 use phantom_base::Result;
 

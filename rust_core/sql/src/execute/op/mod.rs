@@ -1,10 +1,10 @@
-//! Operators: what a fragment is made of. Each pulls batches from those below it.
+//! The operators of a fragment. Each pulls batches from its inputs.
 //!
-//! - `step` works until it has a batch, until the rows of the step are used up (`Yield`), or until
-//!   its end. What it had so far stays in the operator, so that a step may be as small as one row.
-//! - Every batch between operators counts all its rows: selections live inside programs only.
-//! - An operator that keeps rows reserves memory for them first.
-//! - No operator knows plans, threads or clocks.
+//! - `step` runs until it has a batch, exhausts its row budget (`Yield`), or finishes. Partial work
+//!   stays in the operator, so a step can be as small as one row.
+//! - Batches between operators are dense: selection vectors exist only inside programs.
+//! - An operator reserves memory before it buffers rows.
+//! - Operators know no plans, threads or clocks.
 
 mod aggregate;
 mod change;

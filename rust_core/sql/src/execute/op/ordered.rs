@@ -1,5 +1,4 @@
-//! The rows of an aggregate that takes them in an order: kept until all are there, then sorted, group by
-//! group.
+//! The input of an aggregate with ORDER BY, buffered in full and then sorted per group.
 
 use phantom_types::{Batch, Column, TypeId};
 

@@ -1,5 +1,4 @@
-//! EXPLAIN ANALYZE: how many rows operators had, and how long that took. A probe stands around each of them where
-//! that is asked for, and nowhere else.
+//! Row counts and timings for EXPLAIN ANALYZE. Only then is each operator wrapped in a probe.
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Clock, Map, Nanos, Result};

@@ -1,4 +1,4 @@
-//! Rows that an operator keeps: the columns of many batches, one behind the other.
+//! Rows buffered by an operator: the concatenated columns of many batches.
 
 use std::ops::Range;
 

@@ -1,9 +1,8 @@
-//! Scan: rows of a table as batches, with conditions that need no other table.
+//! Table scan, with the conditions that involve no other table.
 //!
-//! Raw rows are collected first, up to a batch of them; then the columns of the conditions are
-//! decoded, then, for the rows that pass, the others. Only columns that somebody reads are decoded.
-//! What the key ranges promise is checked again by the conditions. Raw rows outlive steps, so they have
-//! a reservation.
+//! The scan collects a batch of raw rows, decodes the conditions' columns, and decodes the other
+//! needed columns only for rows that pass. Conditions are evaluated even if the key range implies
+//! them. Raw rows outlive a step, so memory is reserved for them.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Timestamp};

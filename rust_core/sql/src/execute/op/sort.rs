@@ -1,10 +1,9 @@
-//! ORDER BY: a full sort, or of the first rows alone where a LIMIT says how many are wanted.
+//! ORDER BY: a full sort, or a top-n sort under a LIMIT.
 //!
-//! The sort is stable, and takes as many steps as its rows need. With a bound of n it keeps at most
-//! 2 n rows and two batches: when there are more it sorts and keeps the first n. From then on it takes only
-//! rows that come before the last of these; later ones stay behind their equals, as they would in the full
-//! sort. Rows that come in the order of the first keys (`index`) end it as soon as no later one can be among
-//! the first.
+//! The sort is stable, and can span many steps. A top-n sort holds at most 2 n rows plus two
+//! batches, then sorts and keeps the first n. Afterwards it accepts only rows that sort before the
+//! last of these, which preserves stability. If the input is ordered by the leading keys (`index`),
+//! it stops once no later row can qualify.
 
 use std::cmp::Ordering;
 

@@ -1,7 +1,7 @@
-//! OVER: rows sorted by partition and order, each with values made of those beside it.
+//! Evaluates window functions over rows sorted by partition and order.
 //!
-//! All rows are kept, then sorted; from there on one row after the other has its turn. An aggregate goes on
-//! from the frame of the row before where that has only grown, and begins anew where rows have left it.
+//! All rows are buffered and sorted, then processed one at a time. An aggregate continues from the
+//! previous row's state if the frame has only grown, and restarts otherwise.
 
 #![expect(
     clippy::cast_possible_wrap,

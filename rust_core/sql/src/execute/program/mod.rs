@@ -1,18 +1,17 @@
-//! Expressions as register programs over the columns of a batch.
+//! Compiles expressions to register programs over the columns of a batch.
 //!
-//! `Compiler` (compile.rs) turns a bound expression into a straight line of instructions: each
-//! reads columns, constants and registers, and writes one register. Nothing jumps and nothing
-//! recurses at run time. What an expression may leave out - the rest of an AND once it is false,
-//! the branch of a CASE that is not taken - is left out by *selections*: an instruction names the
-//! slot of the rows that it works on, slot 0 being the rows that the caller asks for, and AND, OR,
-//! CASE, COALESCE and IN narrow it into further slots. So an error arises only for a row that
-//! reaches it. Instructions whose slot is empty are passed over.
+//! `Compiler` (compile.rs) emits straight-line code: each instruction reads columns, constants and
+//! registers, and writes one register. There are no jumps and no recursion at run time.
+//! Short-circuiting uses *selections*: each instruction names a slot with the rows to work on. Slot
+//! 0 holds the caller's rows, and AND, OR, CASE, COALESCE and IN narrow it into further slots. An
+//! error is thus raised only for a row that reaches it. Instructions with an empty slot are
+//! skipped.
 //!
-//! A fragment is input: types, arities, functions and places are checked while compiling, and what
-//! the binder would not make is `XX000`. Values are those of `scalar`, row for row.
+//! A fragment is untrusted input. Compiling checks types, arities, functions and positions, and
+//! anything that the binder would not produce is `XX000`. Results equal those of `scalar` for every
+//! row.
 //!
-//! Registers are written by the instruction that computes an operand and read by the one that
-//! uses it, under the same slot; then they are free for others.
+//! An operand's register is written and read under the same slot, and is then free for reuse.
 
 mod compile;
 mod run;

@@ -1,4 +1,4 @@
-//! What the columns of a batch between two operators stand for.
+//! The mapping from a batch's columns to the query's values.
 
 use phantom_base::{Error, Map, Result, Set};
 use phantom_types::TypeId;

@@ -1,4 +1,4 @@
-//! Programs say what `scalar` says, row for row, also about errors.
+//! Programs must agree with `scalar` on every row, including errors.
 
 use phantom_base::sqlstate;
 use phantom_base::{Random, SeededRandom};

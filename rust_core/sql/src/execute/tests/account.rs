@@ -1,4 +1,5 @@
-//! What a fragment keeps is drawn on its node's account, and comes back however it ends.
+//! A fragment's memory is charged to the node's account, and released however the fragment
+//! ends.
 
 use phantom_base::sqlstate;
 use phantom_types::Account;

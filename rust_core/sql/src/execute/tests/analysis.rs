@@ -1,4 +1,4 @@
-//! EXPLAIN ANALYZE: what is told is what was done. ANALYZE: what is known, and what is made of that.
+//! Tests of the counts in EXPLAIN ANALYZE, and of the statistics of ANALYZE and their use.
 
 use phantom_base::sqlstate;
 

@@ -1,5 +1,5 @@
-//! Statements that nest without end, over columns: answered or refused, and whatever binding lets
-//! through is walked on a stack that is a part of the smallest one that walks it.
+//! Deeply nested statements either run or are refused. Accepted ones are traversed on a fraction of
+//! the smallest production stack.
 
 use std::thread::{Builder, scope};
 

@@ -1,4 +1,4 @@
-//! Random queries over random rows return what the definition says, whatever the size of a step.
+//! Random queries over random rows match the reference implementation, at any step size.
 
 use phantom_base::{Random, SeededRandom};
 use phantom_types::{Datum, Numeric, TypeId};

@@ -1,5 +1,4 @@
-//! Indexes over expressions, and those with conditions: their entries follow the rows, and no scan misses any
-//! by them.
+//! Expression and partial indexes: entries follow the rows, and scans through them miss no row.
 
 use phantom_base::{Error, Random, Result, SeededRandom, sqlstate};
 use phantom_types::{Datum, TypeId};

@@ -1,4 +1,4 @@
-//! Indexes: what writes make of their entries, and what scans find by them.
+//! Tests of index maintenance and index scans.
 
 use phantom_base::{Result, sqlstate};
 use phantom_types::TypeId;

@@ -1,4 +1,4 @@
-//! What each operator returns.
+//! Tests of each operator's results.
 
 use phantom_base::sqlstate;
 use phantom_types::{BATCH_ROWS, Datum, TypeId};

@@ -1,4 +1,4 @@
-//! What a SELECT returns, by its definition: nested loops, one row at a time, by `scalar`.
+//! A reference implementation of SELECT: nested loops, one row at a time, using `scalar`.
 
 use std::cmp::Ordering;
 

@@ -1,4 +1,4 @@
-//! Foreign keys: whatever statements do, each row has its parent or they are refused.
+//! Foreign keys: every statement either leaves each row with its parent or is refused.
 
 use phantom_base::{Random, SeededRandom, sqlstate};
 use phantom_types::TypeId;

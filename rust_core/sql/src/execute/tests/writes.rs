@@ -1,4 +1,4 @@
-//! INSERT, UPDATE and DELETE: what they hand back.
+//! Tests of the writes that INSERT, UPDATE and DELETE return.
 
 use phantom_base::sqlstate;
 use phantom_types::{Datum, TypeId};

@@ -1,4 +1,4 @@
-//! `pg_stat_database`: what the sessions of one node have done. What nobody counts is NULL.
+//! `pg_stat_database`: the activity of one node's sessions. Counters that are not tracked are NULL.
 
 use std::ops::AddAssign;
 

@@ -1,4 +1,5 @@
-//! Relations that show what happens now: their rows are made by whoever knows, for one statement.
+//! System views of live state. The component that owns the state supplies their rows for each
+//! statement.
 
 pub mod databases;
 pub mod replicas;

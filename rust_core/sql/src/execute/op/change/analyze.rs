@@ -1,11 +1,11 @@
-//! ANALYZE: reads a table, and writes down what is in it.
+//! ANALYZE: reads a table and stores its statistics.
 //!
-//! - One of up to 64 MiB is read whole, and its rows are counted. Of a larger one some hundred places are read: each
-//!   is found by parting the table into pieces of about equal size, taking one of them, and parting that again. So
-//!   one stands for as many as there were to choose from, whatever their true sizes are, and the time that it takes
-//!   does not grow with the table.
-//! - Of the rows that are read a sample is kept (`statistics::Sample`), whose columns are looked at one by one.
-//! - What was known of columns that are not looked at stays.
+//! - A table of up to 64 MiB is read in full, and its rows are counted. A larger one is read at a
+//!   few hundred places, each found by repeatedly splitting a range into similar pieces and picking
+//!   one. A place is weighted by the number of choices, so uneven pieces cause no bias, and the
+//!   time does not grow with the table.
+//! - A sample of the rows read is kept (`statistics::Sample`) and analysed column by column.
+//! - Columns that are not analysed keep their old statistics.
 #![expect(
     clippy::cast_precision_loss,
     clippy::cast_sign_loss,

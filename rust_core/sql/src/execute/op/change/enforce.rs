@@ -1,7 +1,7 @@
-//! Rules that a table has got after its rows: the entries of new indexes, and parents for new foreign keys.
+//! Applies new rules to existing rows: backfills indexes and validates foreign keys.
 //!
-//! Whoever runs this has the table's schema to himself, and nobody else has ever written into these indexes:
-//! entries are written without looking.
+//! The caller holds the table's schema exclusively and the indexes have never been written, so
+//! entries are written without reading first.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};

@@ -1,8 +1,8 @@
-//! INSERT: of rows that are expressions over parameters, or of the rows of a query.
+//! INSERT, from a list of expressions or from a query.
 //!
-//! The key of each row, and what it has in unique indexes, is looked up among the rows before it and in the
-//! snapshot. What is taken is 23505, or the row is passed over (ON CONFLICT DO NOTHING), or the row that is
-//! there is changed (DO UPDATE), which may happen to each once.
+//! Each row's primary key and unique entries are checked against the statement's earlier rows and
+//! the snapshot. A conflict raises 23505, skips the row (ON CONFLICT DO NOTHING), or updates the
+//! existing row (DO UPDATE), at most once per row.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};

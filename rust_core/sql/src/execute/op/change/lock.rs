@@ -1,6 +1,8 @@
-//! FOR UPDATE and its like. `LockRows` notes the rows that a query returns, to be locked when the whole
-//! statement is through; who finds one changed then has it run again. `PassOver` leaves out rows that
-//! others have locked (SKIP LOCKED), as was known when the statement began.
+//! Operators for locking clauses such as FOR UPDATE.
+//!
+//! `LockRows` records the returned rows. They are locked when the statement ends, and it is retried
+//! if one has changed. `PassOver` implements SKIP LOCKED, using the locks known when the statement
+//! began.
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, Map, Result, Timestamp};

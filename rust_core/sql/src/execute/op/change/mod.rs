@@ -1,5 +1,5 @@
-//! What a statement does to rows: INSERT, UPDATE, DELETE, and the locks of FOR UPDATE. Nothing is written
-//! or locked here: whoever leads the group does that, with what the statement saw.
+//! Operators for INSERT, UPDATE, DELETE and FOR UPDATE. They only collect writes and locks, which
+//! the group's leader validates and applies.
 
 mod analyze;
 mod enforce;

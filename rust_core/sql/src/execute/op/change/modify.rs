@@ -1,9 +1,9 @@
-//! UPDATE and DELETE: what becomes of the rows that were found.
+//! UPDATE and DELETE: computes the writes for the matching rows.
 //!
-//! Nothing is written here. Each key is in the result at most once, with what was seen under it: a row
-//! that was joined with several others changes by the first of them. A row whose key changes is removed
-//! under the old key and written under the new one, which is checked when all rows are known: a key that
-//! another row of the statement leaves is free. So is a place in a unique index.
+//! Each key appears at most once in the result, with the version that was read; a row with several
+//! join partners uses the first. A key change is a delete plus an insert. New keys and unique
+//! entries are checked once all rows are known, so a row may take a key that another row of the
+//! statement vacates.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};

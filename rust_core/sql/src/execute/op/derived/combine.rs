@@ -1,7 +1,7 @@
-//! INTERSECT and EXCEPT: rows of the left side, by how often they are on the right.
+//! INTERSECT and EXCEPT: filters left rows by how often they occur on the right.
 //!
-//! The right side is read first; each of its rows is a key with a count. With ALL, a row of the left
-//! side uses up one of its equals on the right; without, the first of equal rows stands for all.
+//! The right side is read first, into a count per distinct row. With ALL, each left row consumes
+//! one equal right row. Without ALL, only the first of equal left rows is considered.
 
 use phantom_base::Result;
 

@@ -1,5 +1,5 @@
-//! Each row of an input with the rows that are made for it: by functions that return rows, or by a query
-//! that reads it (LATERAL).
+//! Joins each input row with the rows that set-returning functions or a LATERAL query produce for
+//! it.
 
 use phantom_base::Result;
 use phantom_types::catalog::SetProcedure;

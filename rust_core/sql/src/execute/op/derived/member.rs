@@ -1,4 +1,4 @@
-//! `value = ANY (query)` where the query is the same for all rows: its rows are a set that is made once.
+//! `value = ANY (query)` for an uncorrelated query, whose rows are collected into a set once.
 
 use phantom_base::Result;
 use phantom_types::{Batch, Column, Datum, TypeId};

@@ -1,4 +1,4 @@
-//! Operators of queries inside queries: VALUES, set operations, WITH, and queries in expressions.
+//! Operators for nested queries: VALUES, set operations, WITH, and subqueries in expressions.
 
 mod append;
 mod combine;

@@ -1,8 +1,7 @@
-//! WITH RECURSIVE: the rows of a query, then those that another makes of them, then those that it makes of
-//! these, until it makes none.
+//! WITH RECURSIVE: runs the initial query, then repeats the recursive one until it returns no rows.
 //!
-//! What the other reads of its own rows are those that were made the time before, PostgreSQL's working
-//! table. Without ALL a row that was there before is not made again.
+//! Each iteration reads the rows of the previous one, PostgreSQL's working table. Without ALL, rows
+//! that were already produced are discarded.
 
 use phantom_base::Result;
 use phantom_types::{Batch, TypeId};

@@ -1,7 +1,7 @@
-//! The rows of a query of WITH: computed once, as far as somebody wants them, and read by all who name it.
+//! The materialised rows of a WITH query, computed once on demand and shared by all references.
 //!
-//! Its readers stand in different places of one statement, and may be made and dropped again and again
-//! (a query in an expression): what is kept is of nobody's operator, and has an account of its own.
+//! Readers can be created and dropped repeatedly, for example in a subquery. The rows therefore
+//! belong to no operator, and have their own memory account.
 
 use phantom_base::Result;
 use phantom_base::sync::{Arc, Mutex};

@@ -1,11 +1,11 @@
-//! The value of a query in an expression, as a column beside the rows that ask for it.
+//! Evaluates an expression's subquery for each input row, and adds the result as a column.
 //!
-//! What a row hands in to the query is a key, and what the query came to for it is remembered, up to
-//! `MEMO_BYTES`: it runs once for rows that are alike, and once in all if it reads none of them. Its
-//! operators are made anew for each run, for the values decide which keys its scans look at.
+//! Results are memoised by the values of the outer references, up to `MEMO_BYTES`, so an
+//! uncorrelated subquery runs once. Operators are rebuilt for each run, because those values
+//! determine the keys to scan.
 //!
-//! An error of the query is the row's. It stands in a column of its own and arises where an expression
-//! reads the value: behind a CASE that is not taken it never does.
+//! An error is stored with the row in a separate column, and raised only if an expression reads the
+//! value. A CASE branch that is not taken never raises it.
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, Result, sqlstate};

@@ -1,18 +1,18 @@
-//! Which keys a scan must look at, given its conditions and the order in which its rows are wanted.
+//! Access path selection: the keys that a scan must read, given its conditions and sort order.
 //!
-//! Equalities on the first columns of a key are a prefix. If they are the whole key, or IN gives the values of
-//! its last column, the rows are looked up key by key; else conditions on the next column bound the range
-//! (`span`). Values must be known before any row is read, and their keys must be the column's. The conditions
-//! themselves are evaluated all the same.
+//! Equalities on leading key columns form a prefix. If they cover the whole key, or IN lists its
+//! last column, rows are looked up by key. Otherwise conditions on the next column bound the range
+//! (`span`). Values must be known before the scan, and encode like the column. The conditions are
+//! still evaluated on every row.
 //!
-//! The primary key is asked first, then all other indexes. What is found is a list of ways: each is left for the
-//! next one (`instead`) where it names more rows than are worth looking up.
+//! The primary key is considered first, then the other indexes. The result is a list of paths, each
+//! abandoned for the next (`instead`) if it yields too many rows to look up:
 //!
-//! 1. The index whose columns the conditions fix and bound best, if that is better than what the primary key does.
-//! 2. One in whose order the first rows are wanted.
-//! 3. The table, as its key allows.
+//! - first, the index that the conditions constrain best, if it beats the primary key;
+//! - next, an index in the order in which the first rows are needed;
+//! - last, the table itself, bounded by its key.
 //!
-//! An index with a condition of its own is read only where the scan's conditions imply that (`implied`).
+//! A partial index is used only if the scan's conditions imply its predicate (`implied`).
 
 use phantom_base::sync::Arc;
 use phantom_types::{Datum, codec};

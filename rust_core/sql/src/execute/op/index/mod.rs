@@ -1,13 +1,12 @@
-//! Indexes as they are read: the primary key, which is the order of a table's rows, and those whose entries
-//! name rows.
+//! Reading by primary key, which orders a table's rows, and by secondary indexes.
 //!
 //! ```text
-//! access    which keys conditions and ORDER BY leave to be read       span   what a condition leaves of them
-//! order     how far that is the order which a query wants             read   reads entries, then their rows
+//! access    chooses the keys to read             span   the key range of a condition
+//! order     matches key order to ORDER BY        read   reads entries, then their rows
 //! ```
 //!
-//! Nobody knows how many rows a range has. So an index is begun with, and left for the table when it has named
-//! more rows than are worth looking up.
+//! The size of a range is not known in advance. A scan therefore starts with an index, and falls
+//! back to the table once the index has yielded more rows than are worth looking up.
 
 mod access;
 mod order;

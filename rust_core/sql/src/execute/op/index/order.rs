@@ -1,7 +1,8 @@
-//! In which order rows come, and how far that is the order which a query wants.
+//! Matches the order of a key against the order that a query needs.
 //!
-//! Keys ascend and have NULL behind all else, whatever CREATE INDEX said; they can be read from the end as well.
-//! Where ORDER BY wants NULLs elsewhere they are read by themselves, before the others or after them.
+//! Keys are stored ascending with NULLs last, regardless of CREATE INDEX, and can be scanned
+//! backwards. If ORDER BY puts NULLs elsewhere, they are read as a separate range before or after
+//! the rest.
 
 use phantom_base::sync::{Arc, AtomicUsize, Ordering};
 

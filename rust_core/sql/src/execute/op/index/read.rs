@@ -1,13 +1,13 @@
-//! Reads rows by an index: its entries come first and name them.
+//! Index scan: reads entries, then fetches their rows.
 //!
-//! Where all rows are wanted, all are named before one is looked up, in the order of their keys. Where the first
-//! are wanted, a few are named and looked up at a time, in the order of the index if that is wanted.
+//! If all rows are needed, all row keys are collected first and fetched in key order. If only the
+//! first rows are needed, they are fetched in small batches, in index order if required.
 //!
-//! Rows that lie close together, as those of the last hour often do, are read as one range of the table. Whether they
-//! do is seen by walking along beside them.
+//! Clustered rows, such as those of the last hour, are read as one table range. Stepping through
+//! the table alongside the keys detects this.
 //!
-//! If an index names many rows, as no statistics tell before, the next way is taken: one row after the other
-//! costs less than to look each up. Rows that were returned before are left out then.
+//! If the index yields unexpectedly many rows, the scan switches to the next access path, because
+//! sequential reads cost less than look-ups. Rows already returned are skipped.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Set, Timestamp};

@@ -1,4 +1,4 @@
-//! What a condition leaves of the values of one part of a key: everything from one key to another.
+//! The range of one key column that a condition allows.
 
 use phantom_types::{Datum, codec};
 

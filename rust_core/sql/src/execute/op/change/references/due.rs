@@ -1,13 +1,13 @@
-//! Foreign keys that were left to the commit: before it, or where SET CONSTRAINTS asks for them, it is looked at what
-//! the transaction has written.
+//! Checks deferred foreign keys, before commit or at SET CONSTRAINTS.
 //!
-//! Nobody has kept a list. Each row that the transaction has left is to have its parent, and nobody may refer to a key
-//! that it has taken away. So what a savepoint has taken back owes nothing, and nothing is held beside the rows. A
-//! transaction that has written too much for its gateway does not know it row by row: then all rows of the table are
-//! looked at.
+//! The check reads the transaction's own writes: each remaining row needs its parent, and no row
+//! may reference a deleted key. So writes undone by a savepoint need no check, and no separate
+//! queue is kept. If the transaction has written too much for its gateway to track, the whole table
+//! is checked.
 //!
-//! Keys that are gone are written once more as they are. So this leader has their locks, whoever had them first, and
-//! the statement runs again under these if somebody has written meanwhile (`docs/internals/transactions.md`).
+//! Deleted keys are written again unchanged. The current leader thus holds their locks even after a
+//! leader change, and retries the statement under them after a concurrent write
+//! (`docs/internals/transactions.md`).
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};

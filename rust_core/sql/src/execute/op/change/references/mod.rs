@@ -1,12 +1,12 @@
-//! What the writes of a statement mean for foreign keys: rows that go take others with them, or are kept by
-//! them, and rows that come want a parent.
+//! Enforces foreign keys on a statement's writes: referential actions, and parent checks.
 //!
-//! It begins when all that the statement itself writes is known. Each row that has changed is told to the tables
-//! that refer to it; what becomes of their rows is told on in turn. Only then is looked whether all parents are
-//! there: rows of one statement may refer to each other in any order.
+//! This starts once the statement's own writes are known. Each changed row is propagated to the
+//! referencing tables, recursively. Parents are checked last, so rows of one statement may
+//! reference each other in any order.
 //!
-//! Parents are locked, so that they stay. That there are no children nobody can lock: whoever leads the group has
-//! the statement run again under its locks if anybody has written meanwhile (`LockedRows::looked_for_children`).
+//! Parents are locked against removal. The absence of children cannot be locked, so after a
+//! concurrent write the group's leader retries the statement under its locks
+//! (`LockedRows::looked_for_children`).
 
 mod due;
 mod written;

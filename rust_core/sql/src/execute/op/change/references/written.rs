@@ -1,4 +1,5 @@
-//! What a statement writes into one table, beside what foreign keys make of it.
+//! A statement's writes to one table, together with those caused by referential
+//! actions.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
