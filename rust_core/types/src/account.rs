@@ -1,18 +1,17 @@
-//! What all statements of a node hold of its memory, together: one account, drawn on by shares.
+//! The node-wide memory account, from which each statement holds shares.
 //!
-//! - A share is given back when it is dropped, so that errors, cancels, panics and lost links leave
-//!   nothing behind: what is held goes with its share.
-//! - What does not fit is refused at once (53200). Nobody waits for another's share, so none waits for
-//!   ever.
-//! - Queries draw in steps (`cover`), so that the account is not on the path of each row.
-//! - The last quarter of what queries may have is for the eldest of them. Else many that grow side by
-//!   side would each be refused before one is through.
-//! - The last sixteenth is for small shares: half of it for queries over few rows, all of it for what
-//!   is drawn at once (`resize`). So statements by key go on beside queries that have taken the rest.
-//! - What has happened cannot be refused, as the rows that a commit returns. It is counted (`count`),
-//!   beyond the limit if need be; whoever does so says what bounds it.
+//! - Dropping a share releases it, so errors, cancellations, panics and lost links leak nothing.
+//! - A request that does not fit fails at once (53200). Nothing waits for memory, so nothing can
+//!   wait for ever.
+//! - Queries reserve in increments (`cover`), which keeps the account off the per-row path.
+//! - The last quarter of the query budget is for the oldest query. Otherwise many queries growing
+//!   together could all fail before one finishes.
+//! - The last sixteenth is for small shares: half of it for queries over few rows, all of it for
+//!   one-off reservations (`resize`). Point statements thus keep running beside large queries.
+//! - Memory that cannot be refused, such as the rows that a commit returns, is counted (`count`)
+//!   even beyond the limit. The caller must state what bounds it.
 //!
-//! It knows neither queries nor threads, and shares may be dropped on any.
+//! The account knows no queries or threads, and a share may be dropped on any thread.
 
 use phantom_base::sync::{Arc, AtomicU64, AtomicUsize, Mutex, Ordering};
 use phantom_base::{Error, Result, Set, sqlstate};

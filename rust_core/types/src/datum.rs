@@ -1,7 +1,7 @@
 //! One value of any type, or NULL.
 //!
-//! `==` is identity of representation (NaN is itself, 1.0 is not 1.00, NULL is NULL): what tests,
-//! plan caches and codecs ask. SQL's equality and order are `compare`, SQL's hash is `hash`, and
+//! `==` is identity of representation (NaN is itself, 1.0 is not 1.00, NULL is NULL): tests, plan
+//! caches and codecs need that. SQL's equality and order are `compare`, SQL's hash is `hash`, and
 //! those two agree: what compares equal hashes equal, also across the widths of integers.
 
 use std::cmp::Ordering;

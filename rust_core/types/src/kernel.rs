@@ -1,7 +1,7 @@
-//! How a procedure is evaluated: one row, or a batch at once.
+//! Kernels, which evaluate a procedure for one row or a whole batch.
 //!
-//! A kernel never sees NULL where its procedure is strict, and never a row outside the selection:
-//! an error arises only for a row that counts.
+//! A strict procedure's kernel never sees NULL. No kernel sees a row outside the selection, so only
+//! selected rows can raise errors.
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -6,8 +6,9 @@
 //!   (`DateStyle`, `TimeZone`, `extra_float_digits`) is an argument, never a global.
 //! - `catalog` lists types, procedures, operators and casts under PostgreSQL's OIDs; the binder
 //!   resolves overloads over it and the executor calls the kernels that it names.
-//! - `codec` draws keys (bytes that sort as the values do) and rows (any column without the rest).
-//! - Errors are answers (`phantom_base::Error`) with PostgreSQL 15's texts and codes. Collation is
+//! - `codec` encodes keys (bytes that sort as the values do) and rows (any column without the
+//!   rest).
+//! - Errors are values (`phantom_base::Error`) with PostgreSQL 15's texts and codes. Collation is
 //!   `C`, ctype `C.UTF-8`.
 //!
 //! Nothing here knows tables, plans, storage or time: the time of a statement is an argument too.

@@ -1,15 +1,15 @@
-//! What an evaluation may still spend: steps of work, bytes of values, and whether it is wanted.
+//! The budget of an evaluation: work, memory, and cancellation.
 //!
-//! - A *step* is about a nanosecond. Kernels whose cost is not linear in what they are given and
-//!   return tell it in their loops, others are charged by the call; so nothing runs for long without
-//!   looking here, and a cancelled statement ends in the middle of a kernel.
-//! - *Bytes* are those of values whose size varies. Whoever makes values takes them (`grow`), or asks
-//!   before it makes a large one (`afford`); whoever lets values go settles what is left.
-//! - The meter of a query draws what it holds on its node's account, in steps, until the next `begin`.
-//! - Running out is no answer to a client where the meter is `brief`: the evaluation is pure, and is
-//!   done again with the query's own meter where nobody waits for the thread. `ran_out` tells.
+//! - A *step* is about a nanosecond. Kernels with superlinear cost charge steps in their loops, and
+//!   others per call. Nothing runs long without a check, so cancellation can interrupt a kernel.
+//! - *Bytes* count variable-size values. A producer charges them (`grow`), or checks before
+//!   building a large one (`afford`). After dropping values, the caller settles the remainder.
+//! - A query's meter reserves its bytes from the node's account in increments, until the next
+//!   `begin`.
+//! - Exhausting a `brief` meter is not a client error. The evaluation is pure, and is repeated with
+//!   the query's own meter on a thread that may run longer. `ran_out` reports this case.
 //!
-//! It belongs to one evaluation and one thread at a time. It knows neither clocks nor threads.
+//! A meter belongs to one evaluation and one thread at a time. It knows no clocks or threads.
 
 use std::cell::{Cell, RefCell};
 
@@ -117,10 +117,10 @@ impl Meter {
         }
     }
 
-    /// Takes bytes.
+    /// Charges bytes to the meter.
     ///
     /// # Errors
-    /// `53200` beyond the room.
+    /// `53200` if the memory limit is exceeded.
     #[inline]
     pub fn grow(&self, bytes: usize) -> Result<()> {
         self.afford(bytes)?;
@@ -138,10 +138,10 @@ impl Meter {
         self.held.set(held);
     }
 
-    /// Lets go of all that is held beyond `held`, and holds `bytes` instead.
+    /// Releases all bytes beyond `held`, and charges `bytes` instead.
     ///
     /// # Errors
-    /// `53200` beyond the room.
+    /// `53200` if the memory limit is exceeded.
     #[inline]
     pub fn keep(&self, held: usize, bytes: usize) -> Result<()> {
         self.held.set(held);

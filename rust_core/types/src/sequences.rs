@@ -1,5 +1,5 @@
-//! Sequences, as far as expressions know them: values that were set aside for an evaluation, and what it
-//! has done that its session has to know.
+//! Sequences as expressions see them: the values reserved for an evaluation, and the changes to
+//! report to its session.
 
 use std::cell::RefCell;
 

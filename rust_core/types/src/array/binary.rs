@@ -1,4 +1,4 @@
-//! Arrays as PostgreSQL's binary. Big endian:
+//! PostgreSQL's binary format for arrays. Big endian:
 //!
 //! ```text
 //! dimensions i32 | whether some element is NULL i32 | type of the elements u32

@@ -1,7 +1,7 @@
-//! Arrays: elements of one type in up to six dimensions, each of which counts from a bound of its own.
+//! Arrays: elements of one type in up to six dimensions, each with its own lower bound.
 //!
-//! The elements lie one behind the other, the last dimension running fastest, in a column: so a
-//! kernel over batches may run over them. An array without elements has no dimensions.
+//! Elements are stored in a column in row-major order, so batch kernels can run over them. An empty
+//! array has no dimensions.
 
 mod binary;
 mod literal;

@@ -1,4 +1,4 @@
-//! Array types by PostgreSQL's OIDs: what each is of.
+//! Array types and their element types, by PostgreSQL's OIDs.
 //!
 //! `int2vector` and `oidvector` are arrays too, as catalogs have them: they count from 0 and are
 //! printed without braces.

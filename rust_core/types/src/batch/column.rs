@@ -1,7 +1,7 @@
-//! A typed vector and which of its rows are NULL.
+//! A typed vector with a null bitmap.
 //!
-//! A NULL row holds some value of the type all the same (zero, empty text), so that a kernel may
-//! run over it without looking; only the bit says that it is NULL.
+//! A NULL row still holds a valid value (zero, empty text), so kernels can process it without a
+//! branch.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -223,7 +223,7 @@ impl Column {
         Self::with_capacity(ty, 0)
     }
 
-    /// An empty column with room for `rows`.
+    /// An empty column with capacity for `rows` rows.
     pub fn with_capacity(ty: TypeId, rows: usize) -> Self {
         Self { ty, values: Values::with_capacity(ty, rows), nulls: Nulls::none(0) }
     }

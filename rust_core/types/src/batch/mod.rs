@@ -1,7 +1,7 @@
-//! Up to 1,024 rows of several columns, and which of them count.
+//! A batch: up to 1,024 rows of several columns, with a selection vector.
 //!
-//! A filter does not move values: it narrows the *selection*, the ascending list of rows that
-//! count. What lies in rows that do not count is unspecified and may not raise an error.
+//! A filter moves no values. It narrows the *selection*, the ascending list of active rows.
+//! Values in other rows are unspecified, and must not raise errors.
 
 mod column;
 mod nulls;

@@ -8,7 +8,7 @@ pub struct TextVector {
 }
 
 impl TextVector {
-    /// Room for `rows` texts.
+    /// An empty vector with capacity for `rows` texts.
     pub fn with_capacity(rows: usize) -> Self {
         Self { bytes: String::new(), ends: Vec::with_capacity(rows) }
     }

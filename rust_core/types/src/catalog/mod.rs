@@ -1,8 +1,8 @@
 //! The built-in operators, casts and procedures, under PostgreSQL's OIDs.
 //!
 //! The binder resolves names, overloads and coercions over these tables as PostgreSQL does over
-//! `pg_operator`, `pg_cast` and `pg_proc`; a bound expression then holds a procedure's OID. What
-//! PostgreSQL has and these tables lack is 0A000, which is the binder's to say.
+//! `pg_operator`, `pg_cast` and `pg_proc`; a bound expression then holds a procedure's OID. The
+//! binder reports 0A000 for PostgreSQL entries that these tables lack.
 
 /// Lists that are sorted by OID as one that is, made by the compiler.
 macro_rules! merged {

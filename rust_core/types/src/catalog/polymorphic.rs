@@ -1,8 +1,8 @@
 //! Procedures whose types depend on each other: `array_append(anycompatiblearray, anycompatible)`.
 //!
-//! The binder has brought arguments to the types that they need; here is said which these are, and
-//! checked, for a plan is input. `anyelement` and its like are one type in all places, that of the
-//! elements of `anyarray`. `anycompatible` and its array are another such family.
+//! The binder has already coerced the arguments. This module derives and validates their types
+//! again, because a plan is untrusted input. `anyelement` and its like are one type in all places,
+//! that of the elements of `anyarray`. `anycompatible` and its array are another such family.
 
 use crate::TypeId;
 

@@ -1,4 +1,4 @@
-//! Arrays as rows hold them.
+//! The encoding of arrays inside rows.
 //!
 //! ```text
 //! shape     u8     how many dimensions; with bit 7, some element is NULL
@@ -8,7 +8,8 @@
 //!           of others: where each ends u32, all of them; then their bytes
 //! ```
 //!
-//! Little endian; `value` draws the bytes of elements. An array without elements is one byte, 0.
+//! Little endian; `value` defines the bytes of elements. An array without elements is one byte,
+//! 0.
 
 use phantom_base::bytes::Reader;
 

@@ -1,9 +1,9 @@
 //! Keys: bytes that sort as the values do.
 //!
-//! A key is its columns one behind the other. Each column ends itself and none is the beginning of
-//! another (prefix-free), so that bytes compare as the tuples of values do. Values that are equal
-//! have the same bytes: integers of all widths, numerics of all display scales, -0 and 0. What is
-//! lost by that, the row keeps. NULL is `FF`, after everything.
+//! A key is the concatenation of its columns. Each column's encoding is self-delimiting and
+//! prefix-free, so that bytes compare as the tuples of values do. Values that are equal have the
+//! same bytes: integers of all widths, numerics of all display scales, -0 and 0. The row keeps the
+//! exact value. NULL is `FF`, after everything.
 //!
 //! ```text
 //! integer, oid,   80+n or 7F-n | n bytes, big endian     the last n of two's complement, as few as

@@ -1,5 +1,5 @@
-//! Keys and rows as bytes. A format, once written, is read for ever: what changes it takes a new
-//! number.
+//! The encodings of keys and rows. A released format stays readable for ever, so any change
+//! needs a new format number.
 
 mod array;
 pub mod key;

@@ -9,9 +9,10 @@
 //! bytes    of variable columns; none if NULL
 //! ```
 //!
-//! All little endian; `value` draws the bytes of each type. Columns are only ever added behind: a row is written with the first n of its
-//! table's columns, and those it lacks read as the default that the reader gives. So places follow
-//! from the types alone, and a `RowLayout` computes them once a table.
+//! All little endian; `value` defines the bytes of each type. Columns are only ever appended: a row
+//! is written with the first n of its table's columns, and those it lacks read as the default that
+//! the reader gives. Offsets thus follow from the types alone, and `RowLayout` computes them once
+//! per table.
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};

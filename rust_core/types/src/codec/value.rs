@@ -1,4 +1,4 @@
-//! One value as rows hold it: by its type it has a fixed width or ends somewhere.
+//! The encoding of one value inside a row, with a fixed or variable width by type.
 //!
 //! ```text
 //! fixed     bool and "char" 1 byte, int2 2, int4, float4, oid (by itself or as regclass and its like) and date 4, int8, float8, time,

@@ -1,8 +1,8 @@
-//! From fields to a reading of calendar and clock, by PostgreSQL's rules for what is ambiguous.
+//! Decodes fields into a date and time, resolving ambiguity by PostgreSQL's rules.
 //!
-//! A number is taken for what is still missing: with a month's name at hand for day or year, else
-//! in the session's order; three digits or more are a year; six or more are a whole date, or, after
-//! a date, a whole time.
+//! A number fills a field that is still missing: day or year if a month name is present, otherwise
+//! the next in the session's date order. Three or more digits are a year. Six or more are a whole
+//! date or, after a date, a whole time.
 
 use super::calendar::{
     Civil, EPOCH_JULIAN_DAY, MICROS_PER_DAY, MICROS_PER_SECOND, days_of_civil, days_of_month,

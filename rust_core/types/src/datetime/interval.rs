@@ -1,5 +1,5 @@
-//! Lengths of time: months, days and microseconds that are kept apart, for a month has no fixed
-//! number of days, and a day none of hours.
+//! Intervals. Months, days and microseconds are stored separately, because months and days vary in
+//! length.
 
 use std::cmp::Ordering;
 

@@ -1,4 +1,5 @@
-//! Parts of lengths of time and of times of day, and `date_trunc` of lengths.
+//! Extracts fields of intervals and times of day, and truncates intervals
+//! (`date_trunc`).
 
 use phantom_base::{Error, Result, sqlstate};
 

@@ -1,4 +1,4 @@
-//! Lengths of time as text: the four styles in which they are printed, and all in which they are read.
+//! Prints intervals in the four output styles, and parses all input styles.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! Dates and instants from text: names the errors, and turns fields into values.
+//! Parses dates and timestamps: turns fields into values, and reports errors.
 
 use std::cell::Cell;
 

@@ -1,7 +1,7 @@
-//! Values as PostgreSQL's binary: each type's send and receive function. Big endian.
+//! PostgreSQL's binary format: each type's send and receive function. Big endian.
 //!
-//! A label is sent to clients as its text. Among nodes and in descriptors it is its position, which takes no
-//! catalog to read.
+//! An enum label is sent to clients as text. Between nodes and in descriptors it is a position,
+//! which can be decoded without a catalog.
 
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result, sqlstate};

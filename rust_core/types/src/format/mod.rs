@@ -1,4 +1,5 @@
-//! Values as PostgreSQL's text and binary, both ways; what a session sets is an argument.
+//! Conversion to and from PostgreSQL's text and binary formats. Session settings are passed as
+//! arguments.
 
 pub mod binary;
 mod bytes;

@@ -1,4 +1,4 @@
-//! Comparisons: six a pair of types.
+//! The six comparison operators for each pair of types.
 
 use std::cmp::Ordering;
 

@@ -1,4 +1,4 @@
-//! Arithmetic of floats: what overflows or vanishes is 22003, as in PostgreSQL, not infinite or 0.
+//! Float arithmetic. As in PostgreSQL, overflow and underflow raise 22003.
 
 use phantom_base::{Error, Result, sqlstate};
 

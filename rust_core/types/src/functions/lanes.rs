@@ -1,7 +1,8 @@
-//! One function over values, two kernels: for a row, and for a batch without a `Datum` in it.
+//! Derives a scalar kernel and a batch kernel from one function over values.
 //!
-//! A *lane* is a column's vector with its type checked once. `map1` and `map2` run a function over
-//! lanes; NULLs and rows that do not count are skipped, so that they raise nothing.
+//! A *lane* is a column's vector whose type has been checked once, so batches need no `Datum`.
+//! `map1` and `map2` apply a function to lanes, skipping NULLs and unselected rows so that these
+//! raise no errors.
 
 use std::sync::Arc;
 

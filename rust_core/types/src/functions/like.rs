@@ -1,7 +1,7 @@
-//! LIKE and ILIKE: `%` is any text, `_` any character, a backslash takes the next as it is.
+//! LIKE and ILIKE: `%` matches any text, `_` any character, and a backslash escapes the next one.
 //!
-//! A pattern that no text can need beyond its last `%` is matched by going back to that one only:
-//! what stands before it has been matched as early as possible, which is never worse.
+//! Matching backtracks only to the most recent `%`. Everything before it has matched as early as
+//! possible, which is never worse.
 
 use phantom_base::{Error, Result, sqlstate};
 

@@ -1,4 +1,5 @@
-//! What the procedures do, a subject a file. Kernels bear PostgreSQL's `prosrc` in capitals.
+//! The implementations of procedures, with one file per subject. Kernels are named after
+//! PostgreSQL's `prosrc`, in capitals.
 //!
 //! A function here is written once, over values (`fn(a, b) -> Result<r>`); `lanes` makes both its
 //! scalar and its batch form. The table that names them is `catalog::procedures`.

@@ -1,4 +1,4 @@
-//! What a statement asks about itself, and what it draws by lot.
+//! Functions that return a statement's context, and random values.
 
 use phantom_base::{Error, Result, sqlstate};
 

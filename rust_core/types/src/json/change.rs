@@ -1,4 +1,4 @@
-//! What `jsonb_set`, `jsonb_insert`, `-` and `#-` make of a `jsonb`.
+//! Modifying a `jsonb`: `jsonb_set`, `jsonb_insert`, `-` and `#-`.
 
 use phantom_base::{Error, Result, sqlstate};
 

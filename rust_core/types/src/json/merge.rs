@@ -1,4 +1,4 @@
-//! Two `jsonb` beside each other: `@>` and `||`.
+//! Containment (`@>`) and concatenation (`||`) of `jsonb` values.
 
 use phantom_base::Result;
 

@@ -6,9 +6,9 @@
 //!          6 count u32 | where each name ends u32 .. | where each value ends u32 .. | names | values
 //! ```
 //!
-//! Little endian; ends count from the first element, name or value. The names of an object are sorted
-//! by length, then by bytes, and none stands twice: a member is found without looking at the others.
-//! These bytes are what rows hold, so they are for ever.
+//! Little endian; ends count from the first element, name or value. The names of an object are
+//! sorted by length, then by bytes, and are unique, so a look-up need not scan the members. Rows
+//! store these bytes, so the format must stay readable.
 
 mod change;
 mod merge;

@@ -1,8 +1,8 @@
 //! Decimals of any length: a sign, base-10^4 digits aligned on the point, and a display scale.
 //!
 //! Schoolbook algorithms (Knuth, TAOCP 4.3.1); long values are rare and their digits few. Nothing
-//! here limits lengths: `Numeric::from_big` does. What takes more than a look at each digit fails
-//! where the meter does, and not otherwise.
+//! here limits lengths: `Numeric::from_big` does. Superlinear operations are metered, and fail
+//! only if the meter does.
 
 use std::cmp::Ordering;
 

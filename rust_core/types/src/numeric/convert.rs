@@ -1,4 +1,4 @@
-//! Between numeric and the machine's numbers.
+//! Conversions between numeric and machine integers and floats.
 
 use phantom_base::{Error, Result, sqlstate};
 

@@ -1,4 +1,5 @@
-//! The words of PostgreSQL 15's grammar, by where they may stand as names. Each has a blank on both sides.
+//! PostgreSQL 15's keywords, grouped by where they may be used as names. Each is surrounded by
+//! blanks.
 
 use crate::functions::sets::{RowsFn, Whole};
 use crate::{Batch, Datum};

@@ -1,8 +1,8 @@
-//! Enumerated types of users: what they and their labels are called.
+//! The names of user-defined enum types and their labels.
 //!
-//! A value is a *position*, a number that grows from label to label: whoever compares or stores values asks
-//! no catalog, and a label that gets another name changes no row. Expressions that tables keep name types
-//! and labels by their numbers, and are shown with the names of the moment (`with_type_names`).
+//! A value is a *position*, a number that increases with label order. Comparing and storing values
+//! thus needs no catalog, and renaming a label changes no row. Stored expressions refer to types
+//! and labels by number, and are shown with the current names (`with_type_names`).
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! `regclass` and its like: OIDs that are read and printed as what the catalog calls them. So are the labels
-//! of enumerated types, which are positions.
+//! OID alias types such as `regclass`, which are read and printed as catalog names. Enum labels,
+//! which are positions, work the same way.
 //!
-//! Types and functions are known here; relations are asked of a `Relations`, which stands in the
-//! session's format. What has no name is printed as its number.
+//! Types and functions are resolved here, and relations through the `Relations` in the session's
+//! format. An OID without a name is printed as a number.
 
 pub(crate) mod keywords;
 mod labels;

@@ -1,4 +1,4 @@
-//! What a name means: `'public.t'::regclass`, `'int4[]'::regtype`.
+//! Resolves names to OIDs: `'public.t'::regclass`, `'int4[]'::regtype`.
 
 use phantom_base::{Error, Result, sqlstate};
 

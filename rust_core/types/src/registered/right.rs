@@ -1,4 +1,4 @@
-//! What may be done with an object: PostgreSQL's bits, letters and words.
+//! Privileges on objects, with PostgreSQL's bits, letters and keywords.
 
 /// A right, as a bit of a sum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,5 @@
-//! Every procedure over the ends of what its arguments can be: an answer or an error, never a
-//! panic, for a panic ends the whole node.
+//! Calls every procedure with extreme arguments. Each must return a value or an error,
+//! because a panic would end the whole node.
 
 use phantom_base::{Random, SeededRandom};
 use phantom_types::catalog::{PROCEDURES, Procedure, Volatility};

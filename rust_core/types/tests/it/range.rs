@@ -1,5 +1,5 @@
-//! Dates and instants from end to end of their integers and texts, in every kind of zone: an answer
-//! or an error, never a panic, for a panic ends the whole node.
+//! Tests dates and timestamps over their full range, in every kind of time zone. Each case must
+//! return a value or an error, because a panic would end the whole node.
 
 use phantom_types::catalog::PROCEDURES;
 use phantom_types::format::{read_text, write_text};

@@ -1,4 +1,4 @@
-//! Operators of places in a log.
+//! Operators of `pg_lsn`, a log position.
 
 use super::{Operator, infix};
 use crate::TypeId as T;

@@ -1,4 +1,4 @@
-//! `pg_operator`, as far as our types go: a file a subject.
+//! The supported part of `pg_operator`, with one file per subject.
 
 mod arrays;
 mod json;

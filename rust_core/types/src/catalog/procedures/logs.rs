@@ -1,4 +1,4 @@
-//! Procedures of places in a log, and of how far a node has come in its own.
+//! Procedures of `pg_lsn`, and of a node's position in its log.
 
 use super::{Procedure, immutable, volatile};
 use crate::TypeId as T;

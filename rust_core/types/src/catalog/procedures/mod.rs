@@ -1,4 +1,4 @@
-//! `pg_proc`, as far as our types, operators and functions go: a file a subject.
+//! The supported part of `pg_proc`, with one file per subject.
 
 mod arrays;
 mod citus;

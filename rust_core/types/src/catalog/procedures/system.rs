@@ -1,4 +1,4 @@
-//! Procedures that say what the system's relations do not show by themselves.
+//! System information procedures, which complement the system catalogs.
 
 use super::{Procedure, Volatility, immutable, loose, stable, volatile};
 use crate::TypeId as T;

@@ -1,4 +1,4 @@
-//! Procedures that write texts for people and for statements.
+//! Procedures that format and quote text.
 
 use super::{Procedure, immutable, loose, stable};
 use crate::TypeId as T;

@@ -1,7 +1,6 @@
-//! What makes arrays: of elements, of other arrays, of parts of one, and of another type's.
+//! Kernels that build arrays: from elements, by concatenation, by slicing and by casting.
 //!
-//! These kernels are told the type of what they make: an array that is empty, or of NULLs alone, has
-//! nothing else to tell it by.
+//! They receive their result type, because an empty or all-NULL array does not reveal it.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! What arrays are asked: how they compare, how far they reach, what they contain.
+//! Array functions: comparison, bounds and containment.
 //!
-//! Elements are equal as values are (`ValueRef::compare`); NULL equals NULL where elements are looked
-//! for, and nothing where arrays contain each other.
+//! Elements are compared with `ValueRef::compare`. NULL equals NULL in a search for an element, but
+//! equals nothing in a containment test.
 
 pub(crate) mod build;
 

@@ -1,7 +1,7 @@
 //! Functions of `json` and `jsonb`.
 //!
-//! What is made of other values is written as text, which `jsonb` is then read from: so both say the
-//! same.
+//! Other values are converted to JSON text, and `jsonb` is parsed from that text, so both types
+//! agree.
 
 pub mod pieces;
 pub(crate) mod records;

@@ -1,4 +1,4 @@
-//! What the aggregates of JSON put together: a piece a row, with what stands before it.
+//! The pieces that JSON aggregates concatenate: one per row, with its leading delimiter.
 
 use phantom_base::Result;
 

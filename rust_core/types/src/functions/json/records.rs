@@ -1,4 +1,5 @@
-//! Rows as objects of JSON, and objects as rows. No value is a row: these functions are given its fields.
+//! Converts rows to JSON objects and back. There are no composite values, so these functions take
+//! separate fields.
 
 use std::borrow::Cow;
 

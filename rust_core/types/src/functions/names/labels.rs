@@ -1,4 +1,4 @@
-//! What enumerated types are asked: which labels they have, and how two of them compare.
+//! Enum functions: listing and comparing labels.
 
 use phantom_base::{Error, sqlstate};
 

@@ -1,4 +1,5 @@
-//! What clients ask of the system's relations beside their rows: who sees what, and what it was made by.
+//! System information functions: visibility, definitions, sizes and privileges, and signalling
+//! other sessions.
 
 use phantom_base::{Error, Result, sqlstate};
 

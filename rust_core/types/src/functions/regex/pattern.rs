@@ -1,7 +1,7 @@
-//! A compiled regular expression, and the match that POSIX wants: the first in the text, and of those
-//! the longest, or the shortest where the pattern says so.
+//! A compiled regular expression with POSIX semantics: the leftmost match, and of those the
+//! longest, or the shortest for a non-greedy pattern.
 //!
-//! One engine finds whether and where there is a match; the other follows all its ways from there.
+//! One engine finds where a match starts, and a second explores all alternatives from there.
 
 use std::cell::RefCell;
 use std::ops::Range;

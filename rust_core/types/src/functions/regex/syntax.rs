@@ -1,9 +1,8 @@
-//! PostgreSQL's regular expressions ("advanced" ones) in the syntax of the library that matches them.
+//! Translates PostgreSQL's "advanced" regular expressions into the syntax of the regex library.
 //!
-//! What means the same is written again, what differs is written out: `.` takes line breaks, `$` is
-//! the end of the text alone, classes of characters are those of ctype `C.UTF-8`, and in brackets
-//! there are no operators. Errors are PostgreSQL's. What the library cannot do, looking around and
-//! referring back, is refused by its name.
+//! Differences are made explicit: `.` matches line breaks, `$` matches only at the end of the text,
+//! character classes follow ctype `C.UTF-8`, and brackets contain no operators. Errors are
+//! PostgreSQL's. The library lacks lookaround and back references, so these are refused by name.
 
 use std::iter::Peekable;
 use std::str::Chars;

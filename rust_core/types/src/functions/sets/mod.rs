@@ -1,4 +1,4 @@
-//! Functions that return rows: what a call of one goes through.
+//! Set-returning functions, and the interface that produces their rows.
 
 mod series;
 

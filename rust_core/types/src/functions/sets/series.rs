@@ -1,4 +1,4 @@
-//! `generate_series` and `generate_subscripts`: rows that are made as they are asked for.
+//! `generate_series` and `generate_subscripts`, which produce rows lazily.
 
 use std::cmp::Ordering;
 

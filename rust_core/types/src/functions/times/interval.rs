@@ -1,4 +1,4 @@
-//! Functions of lengths of time, and what they make of dates and times.
+//! Interval functions, and arithmetic of intervals with dates and times.
 
 use phantom_base::{Error, Result, sqlstate};
 

@@ -1,4 +1,4 @@
-//! Dates, times and lengths from their fields.
+//! Constructs dates, times and intervals from their fields.
 
 use phantom_base::{Error, Result, sqlstate};
 

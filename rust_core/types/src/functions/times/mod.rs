@@ -1,4 +1,4 @@
-//! Functions of dates, times and lengths of time.
+//! Functions of dates, times and intervals.
 
 pub(crate) mod datetime;
 pub(crate) mod interval;

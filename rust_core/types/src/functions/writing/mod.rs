@@ -1,4 +1,4 @@
-//! Functions that write texts for people and for statements: words, quoting, `format`, `to_char`.
+//! Functions that format text: words, quoting, `format`, `to_char`.
 
 pub(crate) mod amount;
 mod format;

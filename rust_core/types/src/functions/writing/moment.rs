@@ -1,4 +1,4 @@
-//! `to_char` of dates, times and lengths of time; `to_date` and `to_timestamp`.
+//! `to_char` of dates, times and intervals; `to_date` and `to_timestamp`.
 
 use std::fmt::Write;
 
