@@ -201,7 +201,7 @@ impl ExactSum {
     pub(crate) fn from_parts(first: u8, limbs: Vec<i64>) -> Option<Self> {
         let first = usize::from(first);
         let Some((last, rest)) = limbs.split_last() else { return Some(Self::default()) };
-        let sound = first + limbs.len() <= LIMBS_MAX - 2 // Room for sums of many such.
+        let sound = first + limbs.len() <= LIMBS_MAX - 2 // Leaves limbs for carries.
             && rest.iter().all(|limb| (0..=LIMB_MASK).contains(limb))
             && (-1..=LIMB_MASK).contains(last);
         sound.then(|| Self { first, limbs, ..Self::default() })

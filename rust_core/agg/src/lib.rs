@@ -1,4 +1,5 @@
-//! Aggregates as states that can be merged: what each shard computes and the gathering node joins.
+//! Mergeable aggregate states: each shard computes a partial state, and the gathering node combines
+//! them.
 //!
 //! A state goes through `accumulate` (rows), `combine` (states of other nodes, as bytes or not) and
 //! `finish` (the value). How rows were spread over states, and in which order states were combined,
@@ -8,8 +9,8 @@
 //!   ORDER BY are the executor's.
 //! - `States` holds one state a group, so that a batch is accumulated in one pass.
 //! - Of equal values that look different (1.0 and 1.00, -0 and 0) `min` and `max` keep the one that
-//!   came last, as PostgreSQL does. That depends on how rows came, and so does what lists all of them:
-//!   `array_agg`, `string_agg` and the aggregates of JSON (`Function::shows_order`).
+//!   came last, as PostgreSQL does. That depends on row order, as do the aggregates that list all
+//!   values: `array_agg`, `string_agg` and the aggregates of JSON (`Function::shows_order`).
 //!
 //! Serialized states begin with `STATE_FORMAT`. Little endian:
 //!

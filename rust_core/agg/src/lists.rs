@@ -1,4 +1,4 @@
-//! What `array_agg` keeps: all values, NULLs too, in the order in which they came.
+//! The state of `array_agg`: all values, including NULLs, in arrival order.
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};

@@ -1,7 +1,7 @@
-//! What `string_agg` and the aggregates of JSON keep: one text, to which each row adds a piece.
+//! The state of `string_agg` and the JSON aggregates: one text, to which each row appends a piece.
 //!
-//! Each piece has what stands before it, the first one too: which piece is the first is known only when
-//! all states are combined.
+//! Every piece includes its leading delimiter, because the first piece is known only after all
+//! states are combined.
 
 use phantom_base::Result;
 use phantom_base::bytes::Reader;

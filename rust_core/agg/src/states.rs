@@ -1,4 +1,4 @@
-//! One state a group: accumulated by batch, combined, sent, finished.
+//! Aggregate states, one per group: accumulating, combining, serialising and finishing.
 
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result, sqlstate};

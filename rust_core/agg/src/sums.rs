@@ -1,4 +1,4 @@
-//! Sums that are exact until they are asked for, and what averages need beside them.
+//! Sums that stay exact until they are finished, with the counts that averages need.
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
