@@ -5,6 +5,7 @@ use phantom_base::{GroupId, Random, SeededRandom};
 use phantom_vfs::Vfs;
 
 use super::resets::started;
+use super::workload::prepare;
 use crate::cluster::{Cluster, MS};
 
 /// Each change writes so much; all together several times what a memtable holds.
@@ -52,7 +53,19 @@ fn a_table_under_constant_updates_stops_growing() {
 
 #[test]
 fn a_dropped_table_gives_its_space_back_and_no_other_loses_a_row() {
-    let mut cluster = started();
+    drop_one_of_two_tables(started());
+}
+
+#[test]
+fn a_dropped_distributed_table_gives_its_space_back_and_no_other_loses_a_row() {
+    let mut cluster = Cluster::new(4, 3);
+    cluster.shards = 2;
+    (0..3).for_each(|n| cluster.start(n));
+    prepare(&mut cluster);
+    drop_one_of_two_tables(cluster);
+}
+
+fn drop_one_of_two_tables(mut cluster: Cluster) {
     let ask = |cluster: &mut Cluster, text: &str| {
         let answer = cluster.ask(0, text);
         assert_eq!(answer.error, None, "{text:.60}");
