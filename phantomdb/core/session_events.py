@@ -1,4 +1,4 @@
-"""Requests from sessions to the control plane (`rust_core/node/src/session/asked`).
+"""Requests from sessions to the control plane (`rust_core/node/src/session/decisions`).
 
 Each request has a number, `event`, which its reply must repeat.
 """

@@ -7,7 +7,6 @@
 //! - `Map` and `Set` iterate in a deterministic order. `HashIndex` is for look-ups only, and must
 //!   never be iterated where the order can affect a result, a file or a message.
 
-mod bell;
 pub mod bytes;
 mod collections;
 mod error;
@@ -17,12 +16,13 @@ mod ids;
 pub mod marks;
 pub mod mutants;
 pub mod sync;
+mod waker;
 mod world;
 
-pub use bell::Bell;
 pub use collections::{HashIndex, Map, NumberHasher, NumberIndex, Set, hash_index};
 pub use error::{Error, Fields as ErrorFields, Place, Result, Severity, SqlState, sqlstate};
 pub use histogram::Histogram;
 pub use hlc::{ClockAhead, Hlc, OFFSET_MAX_MS, Timestamp};
 pub use ids::{GroupId, LogIndex, Lsn, NodeId, ReplicaId, Term};
+pub use waker::Waker;
 pub use world::{Clock, Nanos, Random, SeededRandom, Spawner};

@@ -132,8 +132,8 @@ mod tests {
             let mut payload = Vec::new();
             let kind = encode(&record, &mut payload);
             assert_eq!(payload.len(), encoded_len(&record));
-            let mut room = Vec::new();
-            assert_eq!(decode(kind, &payload, &mut room), Ok(Some(record)));
+            let mut free_space = Vec::new();
+            assert_eq!(decode(kind, &payload, &mut free_space), Ok(Some(record)));
             for cut in 0..8.min(payload.len()) {
                 assert!(decode(kind, &payload[..cut], &mut Vec::new()).is_err(), "{record:?}");
             }

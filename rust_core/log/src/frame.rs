@@ -88,13 +88,14 @@ impl Framing {
     ) -> u64 {
         let (mut at, mut rest, mut start) = (at, payload, None);
         loop {
-            let room = PAGE - at % PAGE;
-            if room < FRAME_HEADER {
-                out.resize(out.len() + room as usize, 0);
-                at += room;
+            let free_space = PAGE - at % PAGE;
+            if free_space < FRAME_HEADER {
+                out.resize(out.len() + free_space as usize, 0);
+                at += free_space;
                 continue;
             }
-            let (piece, later) = rest.split_at(rest.len().min((room - FRAME_HEADER) as usize));
+            let (piece, later) =
+                rest.split_at(rest.len().min((free_space - FRAME_HEADER) as usize));
             let part = match (start.is_none(), later.is_empty()) {
                 (true, true) => WHOLE,
                 (true, false) => FIRST,
@@ -138,10 +139,10 @@ impl Framing {
             if rest.is_empty() && start.is_none() {
                 return Found::End;
             }
-            let room = PAGE - at % PAGE;
-            if room < FRAME_HEADER {
-                match rest.get(..room as usize) {
-                    Some(gap) if gap.iter().all(|byte| *byte == 0) => at += room,
+            let free_space = PAGE - at % PAGE;
+            if free_space < FRAME_HEADER {
+                match rest.get(..free_space as usize) {
+                    Some(gap) if gap.iter().all(|byte| *byte == 0) => at += free_space,
                     _ => return Found::Bad(at),
                 }
                 continue;
@@ -237,12 +238,12 @@ pub(crate) fn holds_frame_from(database: &[u8; 16], bytes: &[u8], known: Lsn) ->
 pub fn end_of(at: u64, payload: usize) -> u64 {
     let (mut at, mut rest) = (at, payload as u64);
     loop {
-        let room = PAGE - at % PAGE;
-        if room < FRAME_HEADER {
-            at += room;
+        let free_space = PAGE - at % PAGE;
+        if free_space < FRAME_HEADER {
+            at += free_space;
             continue;
         }
-        let piece = rest.min(room - FRAME_HEADER);
+        let piece = rest.min(free_space - FRAME_HEADER);
         at += FRAME_HEADER + piece;
         rest -= piece;
         if rest == 0 {

@@ -469,8 +469,8 @@ impl Log {
         loop {
             let old = bytes.len();
             bytes.resize(old + PAGE as usize, 0);
-            let (_, room) = bytes.split_at_mut(old);
-            let n = phantom_vfs::read_up_to(&**file, room, page + old as u64);
+            let (_, free_space) = bytes.split_at_mut(old);
+            let n = phantom_vfs::read_up_to(&**file, free_space, page + old as u64);
             let n = n.map_err(|e| failed(&e))?;
             bytes.truncate(old + n);
             match framing.decode(&bytes, at - page) {

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_preparation_that_hangs_holds_up_only_what_the_present_segment_has_no_room_for() {
+    fn a_preparation_that_hangs_holds_up_only_what_the_present_segment_has_no_space_for() {
         let log = log(&SimFs::new(1));
         let first = push(&log);
         log.commit(first, Level::Durable).unwrap();

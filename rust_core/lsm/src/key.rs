@@ -93,9 +93,9 @@ impl Target {
         let mut target = Self { short: [0; 120], long: Vec::new(), len };
         let ts = (!ts).to_be_bytes();
         match target.short.get_mut(..len) {
-            Some(room) => {
-                room[..logical.len()].copy_from_slice(logical);
-                room[logical.len()..].copy_from_slice(&ts);
+            Some(free_space) => {
+                free_space[..logical.len()].copy_from_slice(logical);
+                free_space[logical.len()..].copy_from_slice(&ts);
             }
             None => target.long = [logical, &ts].concat(),
         }

@@ -2,7 +2,7 @@
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Nanos, NodeId, sqlstate};
-use phantom_raft::{Event, Network, Room};
+use phantom_raft::{Event, FreeSpace, Network};
 use phantom_types::{Datum, codec};
 
 use crate::leader::work::{Expected, RowPut, RowSpan};
@@ -88,7 +88,11 @@ pub fn decode_formation(bytes: &[u8]) -> Result<Formation, Error> {
 }
 
 /// Writes [cluster, node, incarnation, [[node, name, address]..], bootstrap record].
-pub fn encode_identity(formation: &Formation, incarnation: u32, charter: &[u8]) -> Vec<u8> {
+pub fn encode_identity(
+    formation: &Formation,
+    incarnation: u32,
+    bootstrap_record: &[u8],
+) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
     let mut write = || -> Written {
@@ -97,7 +101,7 @@ pub fn encode_identity(formation: &Formation, incarnation: u32, charter: &[u8]) 
         for member in &formation.members {
             out.array(3)?.u32(member.node.0)?.str(&member.name)?.str(&member.address)?;
         }
-        out.bytes(charter)?;
+        out.bytes(bootstrap_record)?;
         Ok(())
     };
     write().expect(WRITES);
@@ -195,14 +199,14 @@ pub fn encode_event(event: &Event) -> Vec<u8> {
 pub fn encode_disk(disk: &DiskReport) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
-    let room = match disk.room {
-        Room::Enough => "enough",
-        Room::Short => "short",
-        Room::Scarce => "scarce",
-        Room::None => "none",
+    let free_space = match disk.free_space {
+        FreeSpace::Enough => "enough",
+        FreeSpace::Short => "short",
+        FreeSpace::Scarce => "scarce",
+        FreeSpace::None => "none",
     };
     let mut write = || -> Written {
-        out.array(5)?.str("disk_room")?.str(room)?;
+        out.array(5)?.str("disk_room")?.str(free_space)?;
         out.u64(disk.free)?.u64(disk.total)?.u64(disk.reserve)?;
         Ok(())
     };

@@ -9,10 +9,10 @@ use std::time::Duration;
 use phantom_base::{Error, GroupId, Nanos, NodeId, SeededRandom, sqlstate};
 use phantom_node::health::Profile;
 use phantom_node::runtime::real::{RealClock, RealSpawner, end_at_once};
-use phantom_reactor::doors::{Kind, Limits};
+use phantom_reactor::connections::{Kind, Limits};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::thread::{self, Listening, World};
-use phantom_reactor::traffic::{Event, LinkName, Peer, Verb};
+use phantom_reactor::traffic::{Command, Event, LinkName, Peer};
 use phantom_wire::http::{Request, Response};
 use phantom_wire::pg::Admission;
 use pyo3::prelude::*;
@@ -86,8 +86,8 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
         Event::LinkDown(peer, link, why) => {
             ("link_down", peer.0, bytes(&link), why).into_pyobject(py)
         }
-        Event::DoorFull(door) => ("door_full", door.0).into_pyobject(py),
-        Event::AcceptFailed(door, why) => ("accept_failed", door.0, why).into_pyobject(py),
+        Event::ListenerFull(listener) => ("door_full", listener.0).into_pyobject(py),
+        Event::AcceptFailed(listener, why) => ("accept_failed", listener.0, why).into_pyobject(py),
         Event::ClientsGone => ("clients_gone",).into_pyobject(py),
         Event::SlowTurn(ms, took) => ("slow_turn", ms, took).into_pyobject(py),
     }
@@ -97,7 +97,7 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
 impl Reactor {
     #[staticmethod]
     fn start(
-        doors: [Vec<RawFd>; 4],
+        connections: [Vec<RawFd>; 4],
         slots: (usize, usize, usize),
         startup_s: f64,
         handshake_s: f64,
@@ -108,7 +108,7 @@ impl Reactor {
             fds.into_iter().map(move |fd| Listening { socket: own(fd), kind })
         };
         let kinds = [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators];
-        let listening = doors.into_iter().zip(kinds).flat_map(listening).collect();
+        let listening = connections.into_iter().zip(kinds).flat_map(listening).collect();
         let (peers_max, clients_max, operators_max) = slots;
         let limits = Limits {
             peers_max,
@@ -190,77 +190,77 @@ impl Reactor {
     // Commands for the core.
 
     fn resume(&self, session: u64, event: u64, outcome: Vec<u8>) {
-        self.say(Verb::Resume(session, event, outcome));
+        self.say(Command::Resume(session, event, outcome));
     }
 
     fn read_rows(&self, token: u64, group: u64, spans: Vec<u8>) {
-        self.say(Verb::ReadRows(token, GroupId(group), spans));
+        self.say(Command::ReadRows(token, GroupId(group), spans));
     }
 
     fn write_rows(&self, token: u64, group: u64, writes: Vec<u8>) {
-        self.say(Verb::WriteRows(token, GroupId(group), writes));
+        self.say(Command::WriteRows(token, GroupId(group), writes));
     }
 
     fn barrier(&self, token: u64, group: u64) {
-        self.say(Verb::Barrier(token, GroupId(group)));
+        self.say(Command::Barrier(token, GroupId(group)));
     }
 
     fn run(&self, token: u64, text: String) {
-        self.say(Verb::Run(token, text));
+        self.say(Command::Run(token, text));
     }
 
     fn commit(&self, number: u64, commands: Vec<u8>) {
-        self.say(Verb::Commit(number, commands));
+        self.say(Command::Commit(number, commands));
     }
 
     fn lock_waits(&self, token: u64) {
-        self.say(Verb::LockWaits(token));
+        self.say(Command::LockWaits(token));
     }
 
     fn break_deadlock(&self, token: u64, group: u64, txn: [u8; 16], request: u64) {
-        self.say(Verb::BreakDeadlock(token, GroupId(group), txn, request));
+        self.say(Command::BreakDeadlock(token, GroupId(group), txn, request));
     }
 
     fn temporary_schemas(&self, token: u64) {
-        self.say(Verb::TemporarySchemas(token));
+        self.say(Command::TemporarySchemas(token));
     }
 
     fn role(&self, token: u64, name: String, whence: String) {
-        self.say(Verb::Role(token, name, whence));
+        self.say(Command::Role(token, name, whence));
     }
 
     fn look(&self, token: u64) {
-        self.say(Verb::Look(token));
+        self.say(Command::Look(token));
     }
 
     fn distributed_tables(&self, token: u64) {
-        self.say(Verb::DistributedTables(token));
+        self.say(Command::DistributedTables(token));
     }
 
     fn add_group(&self, group: u64) {
-        self.say(Verb::AddGroup(GroupId(group)));
+        self.say(Command::AddGroup(GroupId(group)));
     }
 
     fn campaign(&self, groups: Vec<u64>) {
-        self.say(Verb::Campaign(groups.into_iter().map(GroupId).collect()));
+        self.say(Command::Campaign(groups.into_iter().map(GroupId).collect()));
     }
 
     fn leave(&self, token: u64, group: u64, heir: u32) {
-        self.say(Verb::Leave(token, GroupId(group), NodeId(heir)));
+        self.say(Command::Leave(token, GroupId(group), NodeId(heir)));
     }
 
     fn control(&self, peer: u32, message: Vec<u8>) {
-        self.say(Verb::Control(NodeId(peer), message));
+        self.say(Command::Control(NodeId(peer), message));
     }
 
     // Commands for connections between nodes.
 
     fn dial(&self, token: u64, to: String, message: Vec<u8>) {
-        self.say(Verb::Dial { token, to, message });
+        self.say(Command::Dial { token, to, message });
     }
 
     fn say_last(&self, conn: u64, message: Vec<u8>) {
-        self.say(Verb::Say(ConnId::of(conn), message));
+        self.say(Command::Say(ConnId::of(conn), message));
     }
 
     #[pyo3(signature = (conn, peer, link, stream, message = None))]
@@ -274,35 +274,35 @@ impl Reactor {
     ) {
         let (node, incarnation, features) = peer;
         let peer = Peer { node: NodeId(node), incarnation, features };
-        self.say(Verb::Adopt { conn: ConnId::of(conn), peer, link, stream, message });
+        self.say(Command::Adopt { conn: ConnId::of(conn), peer, link, stream, message });
     }
 
     fn close(&self, conn: u64) {
-        self.say(Verb::Close(ConnId::of(conn)));
+        self.say(Command::Close(ConnId::of(conn)));
     }
 
     fn finish_links(&self) {
-        self.say(Verb::FinishLinks);
+        self.say(Command::FinishLinks);
     }
 
     // Commands for listeners and admin connections.
 
     fn respond(&self, conn: u64, status: u16, headers: Vec<(String, String)>, body: Vec<u8>) {
-        self.say(Verb::Respond(ConnId::of(conn), Response { status, headers, body }));
+        self.say(Command::Respond(ConnId::of(conn), Response { status, headers, body }));
     }
 
     fn describe(&self, profile: &[u8]) -> PyResult<()> {
         let profile = Profile::decode(profile).map_err(|error| raise(&error))?;
-        self.say(Verb::Describe(Arc::new(profile)));
+        self.say(Command::Describe(Arc::new(profile)));
         Ok(())
     }
 
     fn open_clients(&self) {
-        self.say(Verb::OpenClients);
+        self.say(Command::OpenClients);
     }
 
     fn drain(&self, grace_s: f64) {
-        self.say(Verb::Drain(nanos(grace_s)));
+        self.say(Command::Drain(nanos(grace_s)));
     }
 
     fn stop(&self, py: Python<'_>, patience_s: f64) -> PyResult<()> {
@@ -312,8 +312,8 @@ impl Reactor {
 }
 
 impl Reactor {
-    fn say(&self, verb: Verb) {
-        self.0.post(vec![verb]);
+    fn say(&self, command: Command) {
+        self.0.post(vec![command]);
     }
 
     fn view(&self) -> PyResult<Arc<phantom_reactor::view::View>> {

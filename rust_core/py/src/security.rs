@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use phantom_node::runtime::real::RealClock;
-use phantom_reactor::doors;
+use phantom_reactor::connections;
 use phantom_reactor::filter::{Certificates, Pem};
 use pyo3::prelude::*;
 
@@ -11,7 +11,7 @@ use crate::raise;
 
 /// The encryption and authentication policy for connections.
 #[pyclass(frozen, module = "phantomdb._core")]
-pub struct Security(pub doors::Security);
+pub struct Security(pub connections::Security);
 
 #[pymethods]
 impl Security {
@@ -27,7 +27,7 @@ impl Security {
         };
         let certificates = files.map(read).transpose().map_err(|error| raise(&error))?;
         let certificates = certificates.map(Arc::new);
-        Ok(Self(doors::Security { certificates, is_insecure, distrusts_loopback }))
+        Ok(Self(connections::Security { certificates, is_insecure, distrusts_loopback }))
     }
 
     fn own(&self) -> Option<(String, String, u64)> {

@@ -11,7 +11,7 @@ pub enum ElectionCause {
     /// The leader transferred leadership to this replica.
     Handover,
     /// The leader announced that it stepped down.
-    Farewell,
+    Resignation,
     /// An election was due, and the control plane did not respond in time to start it.
     Alone,
 }

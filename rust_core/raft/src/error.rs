@@ -46,7 +46,7 @@ pub enum Refused {
     #[error("too many bytes or requests are in flight in the group or on the node")]
     Busy,
     /// No majority has enough free space for more entries.
-    #[error("too few members of the group have room on their disks")]
+    #[error("too few members of the group have space on their disks")]
     DiskFull,
     /// The entry is over the limit.
     #[error("an entry of {bytes} bytes is over the limit")]
@@ -68,7 +68,7 @@ pub enum Refused {
     SupportsLeader,
     /// A leadership transfer has no eligible target.
     #[error("no other member of the group could lead it now")]
-    NoHeir,
+    NoTransferTarget,
     /// This replica cannot campaign while its recent vote may still elect
     /// another.
     #[error("this node has just voted for another")]
@@ -89,7 +89,7 @@ impl Refused {
             Self::TooLarge { .. } => sqlstate::PROGRAM_LIMIT_EXCEEDED,
             Self::Leads
             | Self::SupportsLeader
-            | Self::NoHeir
+            | Self::NoTransferTarget
             | Self::SupportsCandidate
             | Self::TooFarBehind => sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
         }

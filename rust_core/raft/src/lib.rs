@@ -35,11 +35,13 @@ pub use entries::{Entries, Entry, Position};
 pub use error::{Contradiction, Refused};
 pub use group::{GroupStatus, MemberStatus, RoleName};
 pub use machine::Machine;
-pub use message::{Body, Heartbeat, HeartbeatAnswer, Line, LineAnswer, Message, Parcel, Parting};
+pub use message::{
+    Body, Heartbeat, HeartbeatAnswer, LeadershipTransfer, Line, LineAnswer, Message, Parcel,
+};
 pub use network::Network;
 pub use support::{Promise, SupportState};
 pub use types::{
-    BarrierAnswer, BarrierOutcome, Committed, Done, Event, HardState, Identity, Limits, LogRecord,
-    LostWhy, Member, Outcome, Ready, Restored, Room, Token,
+    BarrierAnswer, BarrierOutcome, Committed, Done, Event, FreeSpace, HardState, Identity, Limits,
+    LogRecord, LostWhy, Member, Outcome, Ready, Restored, Token,
 };
-pub use wire::{MalformedParcel, decode_parcel, encode_parcel, encoded_len, is_parting};
+pub use wire::{MalformedParcel, decode_parcel, encode_parcel, encoded_len, is_transferring};

@@ -6,7 +6,7 @@
 
 use phantom_base::{GroupId, LogIndex, ReplicaId, Term, Timestamp};
 
-use crate::{Entry, Position, Promise, Room};
+use crate::{Entry, FreeSpace, Position, Promise};
 
 /// Any message to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Parcel {
 /// A replica's statement that it will never again lead `term` or an earlier one. A promise to it
 /// ends once the promiser's clock has reached `served`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Parting {
+pub struct LeadershipTransfer {
     /// The term; 0 means no statement.
     pub term: Term,
     /// An upper bound of the timestamps of its lease reads.
@@ -61,14 +61,14 @@ pub enum Body {
         /// Yes or no.
         granted: bool,
         /// Releases a receiver that is still bound to the sender as its leader.
-        parting: Parting,
+        transfer: LeadershipTransfer,
     },
     /// Requests a vote in this term.
     Vote {
         /// The end of the candidate's log.
         last: Position,
         /// The old leader's permit, if the candidate is its transfer target.
-        permit: Parting,
+        permit: LeadershipTransfer,
     },
     /// The answer, sent once the term and vote are durable.
     VoteAnswer {
@@ -104,14 +104,14 @@ pub enum Body {
         index: LogIndex,
     },
     /// The leader steps down: elect another.
-    Farewell {
+    Resignation {
         /// An upper bound of the timestamps of its lease reads.
         served: Timestamp,
     },
     /// The leader steps down in favour of a caught-up member, which campaigns at once.
     Handover {
         /// The transfer target.
-        heir: ReplicaId,
+        transfer_target: ReplicaId,
         /// An upper bound of the timestamps of its lease reads.
         served: Timestamp,
     },
@@ -191,7 +191,7 @@ pub struct Line {
 pub struct HeartbeatAnswer {
     /// The sender's free space level. Below its reserve it gets entries only if the quorum needs
     /// it. `None` is sent as `Scarce`, and so is `Short` unless there is a sum.
-    pub room: Room,
+    pub free_space: FreeSpace,
     /// A hash of the groups in which the sender follows the receiver, if the heartbeat had a sum.
     pub follows: Option<u64>,
     /// A line for each of the heartbeat's of which the answerer has a replica.

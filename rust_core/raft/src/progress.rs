@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use phantom_base::{LogIndex, Nanos};
 
-use crate::{Limits, Member, Room};
+use crate::{FreeSpace, Limits, Member};
 
 /// A probe whose answer did not come is repeated after so many heartbeats.
 const PROBE_AGAIN_BEATS: u64 = 2;
@@ -93,7 +93,7 @@ pub struct Progress {
     /// It knows that all members hold entries up to here.
     pub all_have: LogIndex,
     /// The free space level that it last reported in this term.
-    pub room: Option<Room>,
+    pub free_space: Option<FreeSpace>,
     /// The newest commit index that it was told, unless the message was lost.
     pub commit_told: LogIndex,
 }
@@ -111,21 +111,21 @@ impl Progress {
             epoch: 0,
             applied: LogIndex(0),
             all_have: LogIndex(0),
-            room: None,
+            free_space: None,
             commit_told: LogIndex(0),
         }
     }
 
     /// Whether its disk is known to be under its reserve.
-    pub fn is_short_of_room(&self) -> bool {
-        self.room.is_some_and(|room| room < Room::Enough)
+    pub fn is_short_of_space(&self) -> bool {
+        self.free_space.is_some_and(|free_space| free_space < FreeSpace::Enough)
     }
 
     /// Whether it has applied the whole log, has no append in flight and has reported its free
     /// space.
     pub fn misses_nothing(&self, last: LogIndex) -> bool {
         let is_in_step = matches!(&self.state, State::Replicate(window) if window.last().is_none());
-        is_in_step && self.applied >= last && self.room.is_some()
+        is_in_step && self.applied >= last && self.free_space.is_some()
     }
 
     /// Whether an append may leave now.

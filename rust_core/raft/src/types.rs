@@ -151,7 +151,7 @@ impl Default for Limits {
 
 /// The free space level of a node's disk. Terms and votes are logged at every level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Room {
+pub enum FreeSpace {
     /// Almost full: entries of groups that spare full members are neither stored nor acknowledged.
     None,
     /// The rest of the reserve is kept for the node itself, and no proposal is accepted.

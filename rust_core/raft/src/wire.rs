@@ -20,8 +20,10 @@ use std::sync::Arc;
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{GroupId, LogIndex, ReplicaId, Term, Timestamp};
 
-use crate::{Body, Entry, Heartbeat, HeartbeatAnswer, Line, LineAnswer, Message, Parcel, Parting};
-use crate::{Position, Promise, Room};
+use crate::{
+    Body, Entry, Heartbeat, HeartbeatAnswer, LeadershipTransfer, Line, LineAnswer, Message, Parcel,
+};
+use crate::{FreeSpace, Position, Promise};
 
 /// The reason why a peer's bytes do not decode as a parcel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,27 +60,27 @@ const ANSWER_WITH_SUM: u8 = 40;
 const ANSWER_WITH_SUM_SCARCE: u8 = 41;
 const ANSWER_WITH_SUM_SHORT: u8 = 42;
 
-const FAREWELL: u8 = 9;
+const RESIGNATION: u8 = 9;
 const HANDOVER: u8 = 15;
-const PARTING_PRE_VOTE_ANSWER: u8 = 16;
+const TRANSFER_PRE_VOTE_ANSWER: u8 = 16;
 const PERMITTED_VOTE: u8 = 17;
 const PROMISING_ACCEPTED: u8 = 18;
-const PARTING_FAREWELL: u8 = 19;
+const TRANSFER_RESIGNATION: u8 = 19;
 
 /// The absence of a step-down statement.
-const NONE: Parting = Parting { term: Term(0), served: Timestamp::MIN };
+const NONE: LeadershipTransfer = LeadershipTransfer { term: Term(0), served: Timestamp::MIN };
 
 /// Whether an encoded parcel announces a step-down or leadership transfer, on which no promise
 /// depends.
-pub fn is_parting(encoded: &[u8]) -> bool {
-    encoded.first().is_some_and(|kind| [FAREWELL, HANDOVER, PARTING_FAREWELL].contains(kind))
+pub fn is_transferring(encoded: &[u8]) -> bool {
+    encoded.first().is_some_and(|kind| [RESIGNATION, HANDOVER, TRANSFER_RESIGNATION].contains(kind))
 }
 
 fn kind_of(body: &Body) -> u8 {
     match body {
         Body::PreVote { .. } => 1,
-        Body::PreVoteAnswer { parting: NONE, .. } => 2,
-        Body::PreVoteAnswer { .. } => PARTING_PRE_VOTE_ANSWER,
+        Body::PreVoteAnswer { transfer: NONE, .. } => 2,
+        Body::PreVoteAnswer { .. } => TRANSFER_PRE_VOTE_ANSWER,
         Body::Vote { permit: NONE, .. } => 3,
         Body::Vote { .. } => PERMITTED_VOTE,
         Body::VoteAnswer { .. } => 4,
@@ -87,8 +89,8 @@ fn kind_of(body: &Body) -> u8 {
         Body::Accepted { .. } => PROMISING_ACCEPTED,
         Body::Rejected { .. } => 7,
         Body::Commit { .. } => 8,
-        Body::Farewell { served: Timestamp::MIN } => FAREWELL,
-        Body::Farewell { .. } => PARTING_FAREWELL,
+        Body::Resignation { served: Timestamp::MIN } => RESIGNATION,
+        Body::Resignation { .. } => TRANSFER_RESIGNATION,
         Body::TooFarBehind { .. } => 10,
         Body::Round { .. } => 11,
         Body::RoundAnswer { .. } => 12,
@@ -119,15 +121,15 @@ pub fn encoded_len(parcel: &Parcel) -> usize {
                     | Body::Vote { permit: NONE, .. }
                     | Body::Accepted { epoch: 1.., .. } => 16,
                     Body::Vote { .. } => 32,
-                    Body::PreVoteAnswer { parting: NONE, .. } | Body::VoteAnswer { .. } => 1,
+                    Body::PreVoteAnswer { transfer: NONE, .. } | Body::VoteAnswer { .. } => 1,
                     Body::PreVoteAnswer { .. } => 17,
                     Body::Append { entries, .. } => {
                         28 + entries.iter().map(|e| 12 + e.data.len()).sum::<usize>()
                     }
                     Body::Rejected { .. } | Body::Answer { .. } => 24,
-                    Body::Farewell { served: Timestamp::MIN } => 0,
+                    Body::Resignation { served: Timestamp::MIN } => 0,
                     Body::Handover { .. } => 12,
-                    Body::Farewell { .. }
+                    Body::Resignation { .. }
                     | Body::Accepted { .. }
                     | Body::Commit { .. }
                     | Body::TooFarBehind { .. }
@@ -157,13 +159,13 @@ pub fn encode_parcel(parcel: &Parcel, out: &mut Vec<u8>) {
         }
         Parcel::HeartbeatAnswer(answer) => {
             let (has_sum, promises) = (answer.follows.is_some(), answer.promises());
-            out.push(match (has_sum, promises, answer.room) {
-                (true, _, Room::Enough) => ANSWER_WITH_SUM,
-                (true, _, Room::Short) => ANSWER_WITH_SUM_SHORT,
+            out.push(match (has_sum, promises, answer.free_space) {
+                (true, _, FreeSpace::Enough) => ANSWER_WITH_SUM,
+                (true, _, FreeSpace::Short) => ANSWER_WITH_SUM_SHORT,
                 (true, _, _) => ANSWER_WITH_SUM_SCARCE,
-                (false, false, Room::Enough) => HEARTBEAT_ANSWER,
+                (false, false, FreeSpace::Enough) => HEARTBEAT_ANSWER,
                 (false, false, _) => HEARTBEAT_ANSWER_SCARCE,
-                (false, true, Room::Enough) => PROMISING_ANSWER,
+                (false, true, FreeSpace::Enough) => PROMISING_ANSWER,
                 (false, true, _) => PROMISING_ANSWER_SCARCE,
             });
             answer.follows.into_iter().for_each(|sum| put_u64(out, sum));
@@ -192,11 +194,11 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
         Body::PreVote { last } => put_position(out, *last),
         Body::Vote { last, permit } => {
             put_position(out, *last);
-            put_parting(out, *permit);
+            put_transfer(out, *permit);
         }
-        Body::PreVoteAnswer { granted, parting } => {
+        Body::PreVoteAnswer { granted, transfer } => {
             out.push(u8::from(*granted));
-            put_parting(out, *parting);
+            put_transfer(out, *transfer);
         }
         Body::VoteAnswer { granted } => out.push(u8::from(*granted)),
         Body::Append { prev, commit, entries } => {
@@ -228,12 +230,12 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
             put_u64(out, index.0);
             put_u64(out, stamp.0);
         }
-        Body::Handover { heir, served } => {
-            out.extend_from_slice(&heir.0.to_le_bytes());
+        Body::Handover { transfer_target, served } => {
+            out.extend_from_slice(&transfer_target.0.to_le_bytes());
             put_u64(out, served.0);
         }
-        Body::Farewell { served: Timestamp::MIN } => {}
-        Body::Farewell { served } => put_u64(out, served.0),
+        Body::Resignation { served: Timestamp::MIN } => {}
+        Body::Resignation { served } => put_u64(out, served.0),
     }
 }
 
@@ -243,10 +245,10 @@ fn put_promise(out: &mut Vec<u8>, kind: u8, promise: Promise) {
     put_u64(out, promise.until.0);
 }
 
-fn put_parting(out: &mut Vec<u8>, parting: Parting) {
-    if parting != NONE {
-        put_u64(out, parting.term.0);
-        put_u64(out, parting.served.0);
+fn put_transfer(out: &mut Vec<u8>, transfer: LeadershipTransfer) {
+    if transfer != NONE {
+        put_u64(out, transfer.term.0);
+        put_u64(out, transfer.served.0);
     }
 }
 
@@ -299,10 +301,10 @@ pub fn decode_parcel(reader: &mut Reader<'_>) -> Result<Parcel, MalformedParcel>
 }
 
 fn decode_answer(kind: u8, reader: &mut Reader<'_>) -> Result<Parcel, MalformedParcel> {
-    let room = match kind {
-        HEARTBEAT_ANSWER | PROMISING_ANSWER | ANSWER_WITH_SUM => Room::Enough,
-        ANSWER_WITH_SUM_SHORT => Room::Short,
-        _ => Room::Scarce,
+    let free_space = match kind {
+        HEARTBEAT_ANSWER | PROMISING_ANSWER | ANSWER_WITH_SUM => FreeSpace::Enough,
+        ANSWER_WITH_SUM_SHORT => FreeSpace::Short,
+        _ => FreeSpace::Scarce,
     };
     let has_sum = kind >= ANSWER_WITH_SUM;
     let follows = has_sum.then(|| reader.u64()).transpose()?;
@@ -313,17 +315,19 @@ fn decode_answer(kind: u8, reader: &mut Reader<'_>) -> Result<Parcel, MalformedP
         let all_have = if has_sum { index(r)? } else { LogIndex(0) };
         Ok(LineAnswer { gid, from, to, term, applied, epoch, all_have })
     })?;
-    Ok(Parcel::HeartbeatAnswer(HeartbeatAnswer { room, follows, lines }))
+    Ok(Parcel::HeartbeatAnswer(HeartbeatAnswer { free_space, follows, lines }))
 }
 
 /// `sent_in` is the sender's term.
 fn decode_body(kind: u8, sent_in: Term, r: &mut Reader<'_>) -> Result<Body, MalformedParcel> {
     Ok(match kind {
         1 => Body::PreVote { last: position(r)? },
-        2 => Body::PreVoteAnswer { granted: flag(r)?, parting: NONE },
-        PARTING_PRE_VOTE_ANSWER => Body::PreVoteAnswer { granted: flag(r)?, parting: parting(r)? },
+        2 => Body::PreVoteAnswer { granted: flag(r)?, transfer: NONE },
+        TRANSFER_PRE_VOTE_ANSWER => {
+            Body::PreVoteAnswer { granted: flag(r)?, transfer: transfer(r)? }
+        }
         3 => Body::Vote { last: position(r)?, permit: NONE },
-        PERMITTED_VOTE => Body::Vote { last: position(r)?, permit: parting(r)? },
+        PERMITTED_VOTE => Body::Vote { last: position(r)?, permit: transfer(r)? },
         4 => Body::VoteAnswer { granted: flag(r)? },
         5 => {
             let (prev, commit) = (position(r)?, index(r)?);
@@ -344,14 +348,16 @@ fn decode_body(kind: u8, sent_in: Term, r: &mut Reader<'_>) -> Result<Body, Malf
         PROMISING_ACCEPTED => Body::Accepted { matched: index(r)?, epoch: r.u64()? },
         7 => Body::Rejected { prev: index(r)?, hint: position(r)? },
         8 => Body::Commit { index: index(r)? },
-        FAREWELL => Body::Farewell { served: Timestamp::MIN },
-        PARTING_FAREWELL => Body::Farewell { served: Timestamp(r.u64()?) },
+        RESIGNATION => Body::Resignation { served: Timestamp::MIN },
+        TRANSFER_RESIGNATION => Body::Resignation { served: Timestamp(r.u64()?) },
         10 => Body::TooFarBehind { first: index(r)? },
         11 => Body::Round { context: r.u64()? },
         12 => Body::RoundAnswer { context: r.u64()? },
         13 => Body::Ask { request: r.u64()? },
         14 => Body::Answer { request: r.u64()?, index: index(r)?, stamp: Timestamp(r.u64()?) },
-        HANDOVER => Body::Handover { heir: ReplicaId(r.u32()?), served: Timestamp(r.u64()?) },
+        HANDOVER => {
+            Body::Handover { transfer_target: ReplicaId(r.u32()?), served: Timestamp(r.u64()?) }
+        }
         _ => return Err(MalformedParcel::UnknownKind(kind)),
     })
 }
@@ -399,8 +405,8 @@ fn promise(reader: &mut Reader<'_>) -> Result<Promise, MalformedParcel> {
     Ok(Promise { epoch: reader.u64()?, until: Timestamp(reader.u64()?) })
 }
 
-fn parting(reader: &mut Reader<'_>) -> Result<Parting, MalformedParcel> {
-    Ok(Parting { term: term(reader)?, served: Timestamp(reader.u64()?) })
+fn transfer(reader: &mut Reader<'_>) -> Result<LeadershipTransfer, MalformedParcel> {
+    Ok(LeadershipTransfer { term: term(reader)?, served: Timestamp(reader.u64()?) })
 }
 
 type Route = (GroupId, ReplicaId, ReplicaId, Term);
@@ -424,22 +430,22 @@ mod tests {
             data: Arc::from(data),
         };
         let entries = vec![entry(8, 3, b"one"), entry(9, 4, b"")];
-        let parting = Parting { term: Term(3), served: Timestamp(1 << 40) };
+        let transfer = LeadershipTransfer { term: Term(3), served: Timestamp(1 << 40) };
         let bodies = vec![
             Body::PreVote { last: at(7, 3) },
-            Body::PreVoteAnswer { granted: true, parting: NONE },
-            Body::PreVoteAnswer { granted: false, parting },
+            Body::PreVoteAnswer { granted: true, transfer: NONE },
+            Body::PreVoteAnswer { granted: false, transfer },
             Body::Vote { last: at(7, 3), permit: NONE },
-            Body::Vote { last: at(7, 3), permit: parting },
+            Body::Vote { last: at(7, 3), permit: transfer },
             Body::VoteAnswer { granted: false },
             Body::Append { prev: at(7, 3), commit: LogIndex(6), entries },
             Body::Accepted { matched: LogIndex(9), epoch: 0 },
             Body::Accepted { matched: LogIndex(9), epoch: 1 << 32 },
             Body::Rejected { prev: LogIndex(9), hint: at(4, 2) },
             Body::Commit { index: LogIndex(9) },
-            Body::Farewell { served: Timestamp::MIN },
-            Body::Farewell { served: parting.served },
-            Body::Handover { heir: ReplicaId(3), served: parting.served },
+            Body::Resignation { served: Timestamp::MIN },
+            Body::Resignation { served: transfer.served },
+            Body::Handover { transfer_target: ReplicaId(3), served: transfer.served },
             Body::TooFarBehind { first: LogIndex(100) },
             Body::Round { context: 77 },
             Body::RoundAnswer { context: 77 },
@@ -460,17 +466,21 @@ mod tests {
             let lines = vec![line, line];
             parcels.push(Parcel::Heartbeat(Heartbeat { incarnation: 6, led, lines }));
         }
-        for (room, epoch) in
-            [(Room::Enough, 0), (Room::Scarce, 0), (Room::Enough, 7), (Room::Scarce, 7)]
-        {
+        for (free_space, epoch) in [
+            (FreeSpace::Enough, 0),
+            (FreeSpace::Scarce, 0),
+            (FreeSpace::Enough, 7),
+            (FreeSpace::Scarce, 7),
+        ] {
             for follows in [None, Some(1 << 50)] {
                 let all_have = LogIndex(follows.map_or(0, |_| 6));
                 let line = LineAnswer { gid, from, to, term, applied, epoch, all_have };
-                let answer = HeartbeatAnswer { room, follows, lines: vec![line] };
+                let answer = HeartbeatAnswer { free_space, follows, lines: vec![line] };
                 parcels.push(Parcel::HeartbeatAnswer(answer));
             }
         }
-        let short = HeartbeatAnswer { room: Room::Short, follows: Some(1), lines: Vec::new() };
+        let short =
+            HeartbeatAnswer { free_space: FreeSpace::Short, follows: Some(1), lines: Vec::new() };
         parcels.push(Parcel::HeartbeatAnswer(short));
         let promise = Promise { epoch: 1 << 32, until: Timestamp(1 << 40) };
         parcels.extend([Parcel::SupportAsked(promise), Parcel::SupportGiven(promise)]);
@@ -503,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_that_leaves_no_room_or_entries_of_the_future_are_refused() {
+    fn a_term_that_leaves_no_space_or_entries_of_the_future_are_refused() {
         let at = |index, term| Position { index: LogIndex(index), term: Term(term) };
         let data: Arc<[u8]> = Arc::from(&b"x"[..]);
         let entry = |index, term| Entry { index: LogIndex(index), term: Term(term), data };

@@ -15,13 +15,13 @@ use phantom_base::sync::{Condvar, Mutex};
 use phantom_base::{Clock, Error, Nanos, Random, Spawner, sqlstate};
 use phantom_node::control;
 use phantom_node::core::NodeCore;
-use phantom_node::runtime::{Bell, Runtime};
+use phantom_node::runtime::{Runtime, Waker};
 
-use crate::doors::{Doors, Endings, Kind, Laps, Limits, Security};
+use crate::connections::{Connections, Endings, Kind, Laps, Limits, Security};
 use crate::idle_poll::IdlePoll;
 use crate::net::Ready;
 use crate::net::real::RealNet;
-use crate::traffic::{Event, Verb};
+use crate::traffic::{Command, Event};
 use crate::view::{Counters, Pace, View, Window};
 use crate::waiting::{Unanswered, Waiting};
 
@@ -41,7 +41,7 @@ pub struct Listening {
 /// Input from the control plane, which is taken between turns.
 #[derive(Default)]
 struct Inbox {
-    verbs: Vec<Verb>,
+    commands: Vec<Command>,
     core: Option<(NodeCore, Arc<Runtime>)>,
     security: Option<Security>,
     /// A request to stop, with the timeout for the final sync.
@@ -51,10 +51,10 @@ struct Inbox {
 struct Shared {
     inbox: Mutex<Inbox>,
     /// Wakes the reactor.
-    bell: Bell,
+    waker: Waker,
     events: Mutex<Waiting>,
     /// Wakes the control plane.
-    news: Bell,
+    news: Waker,
     window: Window,
     end: Mutex<End>,
     ended: Condvar,
@@ -83,7 +83,7 @@ pub struct Reactor {
 }
 
 impl Reactor {
-    /// Spawns the thread. It serves peers at once, and clients after `Verb::OpenClients`.
+    /// Spawns the thread. It serves peers at once, and clients after `Command::OpenClients`.
     ///
     /// # Errors
     /// If the process may open no more descriptors, or a socket does not listen.
@@ -95,28 +95,28 @@ impl Reactor {
         spawner: &dyn Spawner,
     ) -> io::Result<Self> {
         let mut net = RealNet::new(spawner)?;
-        let mut doors = Doors::new(limits);
-        doors.timed_by(Arc::clone(&world.clock));
-        doors.secure(security);
+        let mut connections = Connections::new(limits);
+        connections.timed_by(Arc::clone(&world.clock));
+        connections.secure(security);
         for Listening { socket, kind } in listening {
             let listener = net.listen(socket)?;
-            doors.add_door(listener, kind);
+            connections.add_listener(listener, kind);
         }
         let shared = Arc::new(Shared {
             inbox: Mutex::default(),
-            bell: Bell::with_eventfd()?,
+            waker: Waker::with_eventfd()?,
             events: Mutex::default(),
-            news: Bell::with_eventfd()?,
+            news: Waker::with_eventfd()?,
             window: Window::default(),
             end: Mutex::default(),
             ended: Condvar::new(),
         });
-        net.watch(shared.bell.fd().expect("it was made with one"))?;
+        net.watch(shared.waker.fd().expect("it was made with one"))?;
         shared.news.rest();
         let thread = Thread {
             shared: Arc::clone(&shared),
             net,
-            doors,
+            connections,
             world,
             runtime: None,
             pace: Pace::default(),
@@ -140,13 +140,13 @@ impl Reactor {
     }
 
     /// Posts commands, which are executed in order.
-    pub fn post(&self, verbs: Vec<Verb>) {
-        self.put(|inbox| inbox.verbs.extend(verbs));
+    pub fn post(&self, commands: Vec<Command>) {
+        self.put(|inbox| inbox.commands.extend(commands));
     }
 
     fn put(&self, change: impl FnOnce(&mut Inbox)) {
         change(&mut self.shared.inbox.lock());
-        self.shared.bell.ring();
+        self.shared.waker.ring();
     }
 
     /// Readable while there are events.
@@ -208,7 +208,7 @@ impl Reactor {
 struct Thread {
     shared: Arc<Shared>,
     net: RealNet,
-    doors: Doors,
+    connections: Connections,
     world: World,
     runtime: Option<Arc<Runtime>>,
     pace: Pace,
@@ -248,7 +248,7 @@ impl Turns {
 impl Thread {
     fn run(mut self) {
         let how = match self.serve() {
-            Ok(patience) => self.doors.detach().map_or(Ok(()), |core| core.close(patience)),
+            Ok(patience) => self.connections.detach().map_or(Ok(()), |core| core.close(patience)),
             Err(error) => Err(error),
         };
         // Connections close with their sockets; peers and clients are told by the system.
@@ -277,17 +277,17 @@ impl Thread {
                 return Ok(patience);
             }
             if let Some(security) = inbox.security {
-                self.doors.secure(security);
+                self.connections.secure(security);
             }
             if let Some((core, runtime)) = inbox.core {
-                let bell = runtime.wakefd().expect("a runtime with threads has a bell");
-                self.net.watch(bell).map_err(|error| broken(&error))?;
+                let waker = runtime.wakefd().expect("a runtime with threads has a waker");
+                self.net.watch(waker).map_err(|error| broken(&error))?;
                 self.runtime = Some(runtime);
-                self.doors.attach(core);
+                self.connections.attach(core);
             }
             let now = self.world.clock.monotonic_ns();
             self.go_on_alone(now);
-            let turn = self.doors.turn(&mut self.net, &ready, inbox.verbs, now)?;
+            let turn = self.connections.turn(&mut self.net, &ready, inbox.commands, now)?;
             let slow = self.count(turn.laps);
             let told = self.tell(now, turn.moved, slow);
             let due = self.pace.due_at().min(self.shared.events.lock().wakes_at());
@@ -323,7 +323,7 @@ impl Thread {
 
     /// Whether the control plane or a worker has something.
     fn has_rung(&self) -> bool {
-        self.shared.bell.has_rung() || self.runtime.as_ref().is_some_and(|it| it.has_rung())
+        self.shared.waker.has_rung() || self.runtime.as_ref().is_some_and(|it| it.has_rung())
     }
 
     /// Sleeps until the next event, unless a waker has already fired.
@@ -333,14 +333,14 @@ impl Thread {
         let at_most = (at_most < Nanos::MAX).then(|| Duration::from_nanos(at_most));
         self.net.wait(at_most, ready).map_err(|error| broken(&error))?;
         if lies {
-            self.shared.bell.get_up();
+            self.shared.waker.get_up();
             self.runtime.iter().for_each(|runtime| runtime.get_up());
         }
         Ok(())
     }
 
     fn take_inbox(&self) -> Inbox {
-        if !self.shared.bell.hush() {
+        if !self.shared.waker.hush() {
             return Inbox::default();
         }
         std::mem::take(&mut self.shared.inbox.lock())
@@ -348,12 +348,12 @@ impl Thread {
 
     /// Announces the sleep to both wakers; returns false if either has already fired.
     fn lie_down(&self) -> bool {
-        if !self.shared.bell.lie_down() {
+        if !self.shared.waker.lie_down() {
             return false;
         }
         let lies = self.runtime.as_ref().is_none_or(|runtime| runtime.lie_down());
         if !lies {
-            self.shared.bell.get_up();
+            self.shared.waker.get_up();
         }
         lies
     }
@@ -361,7 +361,7 @@ impl Thread {
     /// Publishes a snapshot, then queues the events, so the snapshot is never older than they are.
     /// Returns whether any session's request was refused.
     fn tell(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
-        let mut events = self.doors.take_events();
+        let mut events = self.connections.take_events();
         events.extend(slow);
         if self.pace.turned(now, moved, !events.is_empty()) {
             self.show(now);
@@ -384,7 +384,7 @@ impl Thread {
     /// Publishes a status snapshot, if there is a core.
     fn show(&mut self, now: Nanos) {
         let counters = self.counters();
-        let Some(core) = self.doors.look() else { return };
+        let Some(core) = self.connections.look() else { return };
         let disk_waits = core.disk_waits_ns() > 0;
         self.shared.window.show(View::of(core, counters));
         self.pace.shown(now, disk_waits);
@@ -401,8 +401,11 @@ impl Thread {
     }
 
     fn counters(&self) -> Counters {
-        let (connections, _, links) = self.doors.counts();
-        self.turns.counters((connections, links, self.doors.invitations()), *self.doors.endings())
+        let (connections, _, links) = self.connections.counts();
+        self.turns.counters(
+            (connections, links, self.connections.invitations()),
+            *self.connections.endings(),
+        )
     }
 
     /// Runs the overdue fallbacks for an unresponsive control plane.
@@ -412,13 +415,13 @@ impl Thread {
             (waiting.overdue(now), waiting.is_gone())
         };
         if !overdue.campaign.is_empty()
-            && let Some(core) = self.doors.core()
+            && let Some(core) = self.connections.core()
         {
             self.turns.elections_alone += overdue.campaign.len() as u64;
             core.replication().campaign_alone(&overdue.campaign);
         }
         if overdue.leaves
-            && let Some(core) = self.doors.core()
+            && let Some(core) = self.connections.core()
         {
             let groups: Vec<_> = core.replication().groups().collect();
             for group in groups {
@@ -433,7 +436,7 @@ impl Thread {
         if unanswered.is_empty() {
             return;
         }
-        let Some(core) = self.doors.core() else { return };
+        let Some(core) = self.connections.core() else { return };
         let error = if is_gone {
             Error::new(sqlstate::CANNOT_CONNECT_NOW, "this node's control plane does not answer")
         } else {

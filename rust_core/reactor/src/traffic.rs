@@ -60,7 +60,7 @@ pub enum Event {
         /// The peer was reachable, but the TLS handshake failed.
         is_refused: bool,
     },
-    /// A TLS handshake with another node failed. Rate-limited: see `doors::distrust`.
+    /// A TLS handshake with another node failed. Rate-limited: see `connections::distrust`.
     Distrusted {
         /// The other node's address.
         with: String,
@@ -85,7 +85,7 @@ pub enum Event {
     /// A link went down, or failed before it was complete, with the reason.
     LinkDown(NodeId, LinkName, String),
     /// A listener has reached its connection limit.
-    DoorFull(ListenerId),
+    ListenerFull(ListenerId),
     /// A listener failed to accept a connection, with the reason.
     AcceptFailed(ListenerId, String),
     /// The client listeners are closed, and the last client has gone.
@@ -107,7 +107,7 @@ pub struct Peer {
 
 /// A command from the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verb {
+pub enum Command {
     /// Answers an event of a session.
     Resume(SessionId, u64, Vec<u8>),
     /// Reads system rows: a token, the group, spans as CBOR.

@@ -9,7 +9,7 @@ use phantom_base::sync::Mutex;
 use phantom_base::{Nanos, Timestamp};
 use phantom_node::core::NodeCore;
 
-use crate::doors::Endings;
+use crate::connections::Endings;
 
 /// The maximum age of a snapshot after the node has changed.
 const STALE_NS: Nanos = 5_000_000;

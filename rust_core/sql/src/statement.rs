@@ -11,7 +11,7 @@ use crate::bound::{
 };
 use crate::catalog::{Enumeration, Table};
 use crate::copy::{Copy, CopyWith};
-use crate::errands::{is_errand, locks_for_transaction};
+use crate::internal_requests::{is_internal_request, locks_for_transaction};
 use crate::needs::Need;
 use crate::point::{self, PointPlan};
 use crate::schema::{NamespaceChange, Password, SchemaChange, Step, TableName};
@@ -161,7 +161,7 @@ pub struct Planned {
     /// What it asks beside its tables.
     pub asks: Asks,
     /// Whether its session has something to do before it runs.
-    pub has_errands: bool,
+    pub has_internal_requests: bool,
     /// Whether it is about other sessions: it may end what they are at, or ask for whom they wait.
     pub signals_sessions: bool,
 }
@@ -192,8 +192,8 @@ impl Planned {
         query.locks_inside(&mut locks);
         let mut calls = Calls::default();
         calls.count(&query);
-        calls.has_errands |= tables.iter().any(|table| table.oid == LOCKS);
-        let Calls { sequences, asks, has_errands, signals_sessions } = calls;
+        calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
+        let Calls { sequences, asks, has_internal_requests, signals_sessions } = calls;
         Self {
             query,
             tables,
@@ -203,7 +203,7 @@ impl Planned {
             hash,
             sequences,
             asks,
-            has_errands,
+            has_internal_requests,
             signals_sessions,
         }
     }
@@ -258,7 +258,7 @@ fn sets_sequences(query: &Query) -> bool {
 struct Calls {
     sequences: Vec<(u32, u32)>,
     asks: Asks,
-    has_errands: bool,
+    has_internal_requests: bool,
     signals_sessions: bool,
 }
 
@@ -278,11 +278,11 @@ impl Calls {
     fn note(&mut self, expr: &Expr) {
         self.asks.session |= is_asked(expr);
         self.asks.catalog |= matches!(&expr.kind, ExprKind::Call(oid, _) if asks_catalog(*oid));
-        self.has_errands |= is_errand(expr);
+        self.has_internal_requests |= is_internal_request(expr);
         self.signals_sessions |=
             matches!(&expr.kind, ExprKind::Call(oid, _) if SIGNALS.contains(oid));
         if let ExprKind::Call(BLOCKING, _) = expr.kind {
-            (self.has_errands, self.signals_sessions) = (true, true);
+            (self.has_internal_requests, self.signals_sessions) = (true, true);
         }
         if let ExprKind::Call(oid, arguments) = &expr.kind
             && (*oid == NEXTVAL || STATE.contains(oid))
@@ -503,7 +503,9 @@ impl Prepared {
     pub fn has_parts(&self) -> bool {
         match &self.body {
             Body::Schema(change) => change.adds_rules() || change.takes_first(),
-            Body::Query(planned) => planned.has_errands && locks_for_transaction(&planned.query),
+            Body::Query(planned) => {
+                planned.has_internal_requests && locks_for_transaction(&planned.query)
+            }
             Body::Lock(_) => true,
             _ => false,
         }

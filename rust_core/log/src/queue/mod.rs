@@ -161,9 +161,9 @@ impl Queue {
 
     /// Frames a record at the end of the log, starting a new segment if the current one is full.
     pub fn place(&mut self, kind: u8, payload: &[u8], now: impl Fn() -> Nanos) -> Placed {
-        let begun = self.make_room(payload.len(), &now);
+        let begun = self.make_space(payload.len(), &now);
         let closed = self.end;
-        let tail = self.tail.as_mut().expect("there is room, hence a segment");
+        let tail = self.tail.as_mut().expect("there is space, hence a segment");
         let end_of = frame::end_of(tail.at, payload.len());
         let bytes = match self.steps.back_mut() {
             Some(Step::Write { bytes, end, .. })
@@ -194,7 +194,7 @@ impl Queue {
         Placed { at: Lsn(tail.framing.base.0 + start), end: self.end, begun, closed }
     }
 
-    fn make_room(&mut self, payload: usize, now: &impl Fn() -> Nanos) -> Option<(u64, Lsn)> {
+    fn make_space(&mut self, payload: usize, now: &impl Fn() -> Nanos) -> Option<(u64, Lsn)> {
         if let Some(tail) = &self.tail {
             let end = frame::end_of(frame::end_of(tail.at, payload), 0);
             if end <= tail.capacity {

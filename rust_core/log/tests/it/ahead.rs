@@ -32,7 +32,7 @@ fn begun(seed: u64) -> (SimFs, Log) {
 }
 
 #[test]
-fn a_disk_without_room_for_a_segment_makes_none_ahead_and_takes_what_fits() {
+fn a_disk_without_space_for_a_segment_makes_none_ahead_and_takes_what_fits() {
     let (fs, log) = begun(1);
     let space = fs.space().unwrap();
     fs.set_budget(space.total - space.free + 20_000);

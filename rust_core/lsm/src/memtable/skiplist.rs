@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn large_values_and_empty_keys_have_room() {
+    fn large_values_and_empty_keys_have_space() {
         let list = SkipList::new();
         list.insert(b"", 1 << 8, &vec![3; 3 << 20]);
         list.insert(b"", 2 << 8, b"");

@@ -83,7 +83,7 @@ fn a_failed_edit_ends_all_writing() {
 }
 
 #[test]
-fn a_nearly_full_disk_refuses_writes_and_takes_them_again_when_there_is_room() {
+fn a_nearly_full_disk_refuses_writes_and_takes_them_again_when_there_is_space() {
     let fs = SimFs::new(1);
     let mut options = tiny();
     options.disk_reserve = Some(1 << 20);
@@ -100,7 +100,7 @@ fn a_nearly_full_disk_refuses_writes_and_takes_them_again_when_there_is_room() {
 }
 
 #[test]
-fn a_compaction_that_could_use_up_the_reserve_waits_for_room() {
+fn a_compaction_that_could_use_up_the_reserve_waits_for_space() {
     let fs = SimFs::new(1);
     let mut options = tiny();
     options.disk_reserve = Some(1 << 20);

@@ -2,10 +2,10 @@
 //! faults and bit rot.
 #![allow(clippy::unwrap_used, clippy::similar_names, clippy::needless_range_loop)]
 
+mod commands;
 mod crash;
 mod faults;
 mod oracle;
 mod rot;
 mod same;
 mod threads;
-mod verbs;

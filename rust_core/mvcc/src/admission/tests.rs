@@ -330,7 +330,7 @@ fn companions_keep_each_other_from_nothing_and_are_waited_for_together() {
 }
 
 #[test]
-fn a_lock_that_is_kept_in_a_lower_mode_leaves_room() {
+fn a_lock_that_is_kept_in_a_lower_mode_leaves_space() {
     let mut locks = Admissions::default();
     let a = b"a".as_slice();
     assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), Asked::Held);

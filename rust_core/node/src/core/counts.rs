@@ -45,7 +45,7 @@ impl NodeCore {
             ("elections_by_silence", elections.by(ElectionCause::Silence)),
             ("elections_by_support_withdrawn", elections.by(ElectionCause::SupportWithdrawn)),
             ("elections_by_handover", elections.by(ElectionCause::Handover)),
-            ("elections_by_farewell", elections.by(ElectionCause::Farewell)),
+            ("elections_by_farewell", elections.by(ElectionCause::Resignation)),
             ("elections_by_alone", elections.by(ElectionCause::Alone)),
             ("support_withdrawn", self.replication.withdrawals()),
             ("heartbeat_ms", self.replication.network().heartbeat_ns() / MS),

@@ -4,29 +4,29 @@
 //! fed in between polls. A turn runs replication, then the group leaders and the gateway, then the
 //! sessions, and repeats until nothing makes progress.
 //!
-//! - `verbs`: input between two turns
+//! - `commands`: input between two turns
 //! - `carry`: executes the effects of the gateway and the leaders
 //! - `leaders`: the leader state of each group
-//! - `below`: their synchronous interface to replication
+//! - `adapters`: their synchronous interface to replication
 //! - `barriers`: the core's own read barriers
 //! - `cancels`: query cancellations between nodes
 //! - `collection`: garbage collection of old versions
 //! - `records`: the status of large transactions' intents
 //! - `replicas`: follower reads
 //! - `counts`: metrics
-//! - `standing`: the node's role status
+//! - `role_status`: the node's role status
 
+mod adapters;
 mod barriers;
-mod below;
 mod cancels;
 mod carry;
 mod collection;
+mod commands;
 mod counts;
 mod leaders;
 mod records;
 mod replicas;
-mod standing;
-mod verbs;
+mod role_status;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -131,7 +131,7 @@ fn configure(
     sessions.tell_times_by(Arc::clone(clock));
     sessions.draw_from(SeededRandom::drawn(&mut *random));
     let secret = std::array::from_fn(|_| random.next_u64().to_be_bytes()[0]);
-    sessions.log_in_with(Logins::new(replication.charter(), secret));
+    sessions.log_in_with(Logins::new(replication.bootstrap_record(), secret));
 }
 
 impl NodeCore {
@@ -264,7 +264,7 @@ impl NodeCore {
                     }
                     event => self.pending.events.push(control::encode_event(event)),
                 }
-                self.heed(&event);
+                self.on_event(&event);
                 self.carry(start);
             }
             let clock = effects.clock.into_iter().map(control::encode_clock);

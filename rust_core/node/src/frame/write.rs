@@ -8,7 +8,7 @@ use super::{
 };
 
 /// The initial buffer size, enough for the frames of a typical turn.
-const ROOM: usize = 4096;
+const CAPACITY: usize = 4096;
 
 /// Builds one frame from sections.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct FrameBuilder {
 impl FrameBuilder {
     /// An empty frame.
     pub fn new(route: &Route, hlc: Timestamp) -> Self {
-        Self::behind(Vec::with_capacity(ROOM), route, hlc)
+        Self::behind(Vec::with_capacity(CAPACITY), route, hlc)
     }
 
     /// Starts an empty frame after those already in `bytes`.

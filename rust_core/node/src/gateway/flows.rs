@@ -111,7 +111,7 @@ impl Flow {
     }
 
     /// Marks the flow's outcome as unknown until the next leader reports it.
-    pub fn is_doubted(&mut self, now: Nanos) {
+    pub fn mark_in_doubt(&mut self, now: Nanos) {
         self.doubt = self.doubt.or(self.sent.and_then(|sent| sent.term));
         self.give_up = now + LEADER_WAIT_NS;
     }
@@ -302,7 +302,7 @@ impl Gateway {
                 if error.sqlstate == sqlstate::STATEMENT_COMPLETION_UNKNOWN
                     && flow.can_be_asked_for() =>
             {
-                flow.is_doubted(context.now);
+                flow.mark_in_doubt(context.now);
                 self.wait(id, context.now);
             }
             Reply::Failed(error) => self.finish(id, News::Failed(error)),

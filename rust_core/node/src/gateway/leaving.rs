@@ -71,7 +71,7 @@ impl Gateway {
     fn lose_leader(&mut self, context: Context<'_>, id: FlowId, why: &str) {
         let flow = self.live.get_mut(&id).expect("only live flows have leaders");
         if flow.can_be_asked_for() {
-            flow.is_doubted(context.now);
+            flow.mark_in_doubt(context.now);
             self.wait(id, context.now);
             return;
         }

@@ -9,7 +9,7 @@ use phantom_base::Nanos;
 use phantom_types::{Datum, SessionFormat, format};
 use phantom_wire::http::{Request, Response};
 
-use super::{Phase, Profile, Standing, time_of};
+use super::{Phase, Profile, RoleStatus, time_of};
 
 /// A disk call that takes longer than this counts as a stall.
 const STALL_NS: Nanos = 1_000_000_000;
@@ -23,7 +23,7 @@ const SILENCE_NS: Nanos = 10_000_000_000;
 #[derive(Clone, Copy, Debug)]
 pub struct Health<'a> {
     /// The role status from the core.
-    pub standing: Standing,
+    pub role_status: RoleStatus,
     /// The latest profile from the control plane.
     pub profile: &'a Profile,
     /// The age of that profile.
@@ -45,9 +45,10 @@ impl Health<'_> {
         if !matches!(request.method.as_str(), "GET" | "HEAD" | "OPTIONS") {
             return None;
         }
-        let Standing { is_primary, has_leaders, term, hlc, .. } = self.standing;
+        let RoleStatus { is_primary, has_leaders, term, hlc, .. } = self.role_status;
         let serves = self.profile.phase == Phase::Serving;
-        let is_fit = serves && self.standing.disk_waits_ns <= STALL_NS && self.age_ns < SILENCE_NS;
+        let is_fit =
+            serves && self.role_status.disk_waits_ns <= STALL_NS && self.age_ns < SILENCE_NS;
         let primary = serves && is_primary;
         let takes_reads = is_fit && !is_primary && self.is_tagged_for(request);
         let replica = takes_reads
@@ -113,7 +114,7 @@ impl Health<'_> {
     }
 
     fn readiness(&self, is_ready: bool) -> String {
-        let Standing { has_leaders, disk_waits_ns, is_short, .. } = self.standing;
+        let RoleStatus { has_leaders, disk_waits_ns, is_short, .. } = self.role_status;
         let said = |why: &str| format!("\"{why}\"");
         let (state, why) = match self.profile.phase {
             Phase::Stopping => ("stopping", String::new()),
@@ -135,7 +136,7 @@ impl Health<'_> {
     }
 
     fn description(&self) -> String {
-        let Standing { is_primary, term, hlc, position, newest, .. } = self.standing;
+        let RoleStatus { is_primary, term, hlc, position, newest, .. } = self.role_status;
         let state = match self.profile.phase {
             Phase::Starting => "starting",
             Phase::Serving => "running",
@@ -171,12 +172,12 @@ mod tests {
                          /read-only /writable /health /readiness /liveness";
 
     /// The checks that a serving replica passes after a change.
-    fn passed(change: impl FnOnce(&mut Standing, &mut Profile, &mut Nanos)) -> String {
-        let mut standing = Standing { has_leaders: true, ..Standing::default() };
+    fn passed(change: impl FnOnce(&mut RoleStatus, &mut Profile, &mut Nanos)) -> String {
+        let mut role_status = RoleStatus { has_leaders: true, ..RoleStatus::default() };
         let mut profile =
             Profile { phase: Phase::Serving, lag: Some((1_025, 1_001)), ..Profile::default() };
         let mut age_ns = 0;
-        change(&mut standing, &mut profile, &mut age_ns);
+        change(&mut role_status, &mut profile, &mut age_ns);
         let passes = |target: &&str| {
             let (path, query) = target.split_once('?').unwrap_or((target, ""));
             let request = Request {
@@ -185,7 +186,7 @@ mod tests {
                 query: query.into(),
                 ..Request::default()
             };
-            let checked = Health { standing, profile: &profile, age_ns }.check(&request);
+            let checked = Health { role_status, profile: &profile, age_ns }.check(&request);
             checked.expect("it is a check").response.status == 200
         };
         ASKED.split(' ').filter(passes).collect::<Vec<_>>().join(" ")

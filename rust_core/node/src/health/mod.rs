@@ -1,7 +1,7 @@
 //! The node's role and readiness, as reported to load balancers.
 //!
 //! The role is derived, never stored: the *primary* is the node that holds the lease of the system
-//! group, which is checked for each answer (`Standing`). The control plane supplies the process
+//! group, which is checked for each answer (`RoleStatus`). The control plane supplies the process
 //! phase and its view of other nodes twice a second (`Profile`). So no answer waits for Python, and
 //! no Python bug can produce two primaries.
 //!
@@ -28,7 +28,7 @@ pub(crate) fn time_of(stamp: Timestamp) -> Option<i64> {
 
 /// The node's role status at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct RoleStatus {
     /// Whether it has the lease of the system group at `hlc`.
     pub is_primary: bool,
     /// That group's term.

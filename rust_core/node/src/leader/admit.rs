@@ -106,7 +106,7 @@ impl GroupLeader {
         self.note_logged(request, false);
         match refusal {
             Refusal::NotLeader => self.send_away(context, request),
-            Refusal::NoRoom(room) => self.no_room(context, request, &room),
+            Refusal::NoSpace(free_space) => self.no_space(context, request, &free_space),
             Refusal::Failed(error) => self.fail(context, request, error),
         }
     }

@@ -7,7 +7,7 @@ use phantom_mvcc::Mode;
 use phantom_raft::Outcome;
 
 use super::work::{FlowId, Fragment, Origin, Reply, Staleness, ToLeader};
-use super::{NoRoom, RequestId, Shared, Task, Worked};
+use super::{NoSpace, RequestId, Shared, Task, Worked};
 use crate::replication::entry::{NewEntry, TxnId};
 
 /// An event for the leader's state machine.
@@ -70,7 +70,7 @@ pub enum Refusal {
     /// This node does not lead the group.
     NotLeader,
     /// Disks are full.
-    NoRoom(NoRoom),
+    NoSpace(NoSpace),
     /// Anything else.
     Failed(Error),
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::{Timestamp, mark};
-use phantom_raft::{Parcel, encode_parcel, encoded_len, is_parting};
+use phantom_raft::{Parcel, encode_parcel, encoded_len, is_transferring};
 
 use super::{Link, QueueFull, STREAM_BULK, STREAM_CONTROL};
 use crate::frame::{FRAME_BYTES_MAX, FrameBuilder, SECTION_BYTES_MAX, Section};
@@ -127,14 +127,14 @@ impl Link {
         let start = into.len();
         while !queue.waiting.is_empty() {
             let taken = into.len() - start;
-            let room = if taken == 0 {
-                limit.clamp(HEADER_ROOM, FRAME_BYTES_MAX)
+            let free_space = if taken == 0 {
+                limit.clamp(HEADER_CAPACITY, FRAME_BYTES_MAX)
             } else {
                 limit.saturating_sub(taken).min(FRAME_BYTES_MAX)
             };
             let mut builder = FrameBuilder::behind(std::mem::take(into), &self.out_route, hlc);
             while let Some((section, bytes)) = queue.waiting.front() {
-                let fits = builder.len_with(bytes) <= room;
+                let fits = builder.len_with(bytes) <= free_space;
                 let must = taken == 0 && builder.is_empty();
                 if !fits && !must {
                     break;
@@ -175,9 +175,9 @@ impl Link {
 }
 
 /// A first frame is never smaller than this, whatever the caller's limit: one small section.
-const HEADER_ROOM: usize = 4 << 10;
+const HEADER_CAPACITY: usize = 4 << 10;
 
 /// Whether a message may be sent without this node's clock.
 fn needs_no_stamp((section, bytes): &(Section, Vec<u8>)) -> bool {
-    section.is_beside_raft() || (*section == Section::Raft && is_parting(bytes))
+    section.is_beside_raft() || (*section == Section::Raft && is_transferring(bytes))
 }

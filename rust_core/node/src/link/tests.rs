@@ -125,10 +125,10 @@ fn a_length_that_changed_on_the_way_closes_the_link_in_time() {
 fn what_travels_beside_raft_leaves_without_a_stamp_and_raft_waits_in_its_order() {
     let (mut sender, mut receiver) = pair();
     let Parcel::Group(message) = append(0) else { unreachable!("it is a group's") };
-    let farewell =
-        Parcel::Group(Message { body: Body::Farewell { served: Timestamp::MIN }, ..message });
+    let resignation =
+        Parcel::Group(Message { body: Body::Resignation { served: Timestamp::MIN }, ..message });
     sender.send_parcel(&append(1));
-    sender.send_parcel(&farewell);
+    sender.send_parcel(&resignation);
     sender.send(STREAM_CONTROL, Section::Control, b"news".to_vec()).unwrap();
     sender.send_parcel(&append(2));
     assert!(sender.has_beside(STREAM_CONTROL) && !sender.has_beside(STREAM_BULK));
@@ -140,7 +140,7 @@ fn what_travels_beside_raft_leaves_without_a_stamp_and_raft_waits_in_its_order()
     assert_eq!(frame.hlc, Timestamp::MIN);
     let news = receiver.open_frame(STREAM_CONTROL, &frame).unwrap();
     let control = Inbound::Payload(Section::Control, b"news".to_vec());
-    assert_eq!(news, [Inbound::Parcel(farewell), control]);
+    assert_eq!(news, [Inbound::Parcel(resignation), control]);
     let rest = carry(&mut sender, &mut receiver, STREAM_CONTROL, 1 << 20);
     let parcels: Vec<_> = [append(1), append(2)].map(Inbound::Parcel).into();
     assert_eq!(rest, parcels);

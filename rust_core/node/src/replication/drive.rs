@@ -106,7 +106,7 @@ impl Replication {
             moved |= self.take_durable(now)?;
             moved |= self.take_clock_news(now);
             self.tell_time();
-            moved |= self.mind_room(now);
+            moved |= self.watch_space(now);
             let took = self.stamps.is_settled() && self.take_ready(now)?;
             moved |= took;
             let more = took && (self.machine.has_ready() || self.runtime.has_rung());

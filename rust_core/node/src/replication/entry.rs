@@ -21,7 +21,7 @@ use phantom_sql::catalog::Table;
 pub const HEADER_BYTES: usize = 16;
 
 /// Spare capacity for the operations of a small write, so that its buffer need not grow.
-const OPS_ROOM: usize = 256;
+const OPS_CAPACITY: usize = 256;
 
 /// The epoch of a group that was never split nor merged.
 const FIRST_EPOCH: u32 = 0;
@@ -169,9 +169,9 @@ impl NewEntry {
     }
 }
 
-/// An entry's header, with capacity for `room` more bytes and some operations.
-fn header(kind: EntryKind, room: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(HEADER_BYTES + room + OPS_ROOM);
+/// An entry's header, with capacity for `free_space` more bytes and some operations.
+fn header(kind: EntryKind, free_space: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + free_space + OPS_CAPACITY);
     let kind = match kind {
         EntryKind::Noop => 0,
         EntryKind::Batch => 1,

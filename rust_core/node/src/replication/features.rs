@@ -47,7 +47,7 @@ impl Replication {
         if self.features.insert(peer, features) == Some(features) {
             return;
         }
-        self.tell_room();
+        self.report_space();
         let bytes = encode(&self.features);
         // A log that rejects the record ends the node at the next poll.
         let _ = self.log.push(&[Record::Node { slot: node_slot::FEATURES, bytes: &bytes }]);

@@ -1,7 +1,7 @@
 //! Formation: makes a data directory a node of a cluster, once and for good.
 //!
 //! A formation lists the founding members and says which of them this node is. It is stored in a
-//! `node` slot of the log, along with the first groups. The slot `CHARTER` holds the bootstrap
+//! `node` slot of the log, along with the first groups. The slot `BOOTSTRAP_RECORD` holds the bootstrap
 //! record.
 //!
 //! ```text
@@ -36,7 +36,7 @@ pub mod node_slot {
     /// The clock's bound, u64, and how far ahead of the clock it was in ms, u64.
     pub const HLC_BOUND: u64 = 3;
     /// The bootstrap record: the message that founded the cluster.
-    pub const CHARTER: u64 = 4;
+    pub const BOOTSTRAP_RECORD: u64 = 4;
     /// The support promised to other nodes.
     pub const SUPPORT: u64 = 5;
     /// The features that members have announced.
@@ -185,8 +185,13 @@ impl Clock for NoClock {
 }
 
 /// Durably makes a data directory part of a cluster. Repeating the same formation changes nothing;
-/// another one is refused. `charter`, the bootstrap record, is stored as opaque bytes.
-pub fn form(fs: &Arc<dyn Vfs>, dir: &Path, formation: &Formation, charter: &[u8]) -> Result<()> {
+/// another one is refused. `bootstrap_record`, the bootstrap record, is stored as opaque bytes.
+pub fn form(
+    fs: &Arc<dyn Vfs>,
+    dir: &Path,
+    formation: &Formation,
+    bootstrap_record: &[u8],
+) -> Result<()> {
     formation.check()?;
     let options = EngineOptions::new(database_name(formation), Arc::new(NoClock));
     let engine = Engine::open(Arc::clone(fs), dir, options)?;
@@ -206,7 +211,7 @@ pub fn form(fs: &Arc<dyn Vfs>, dir: &Path, formation: &Formation, charter: &[u8]
             bytes: &configuration,
         })
         .collect();
-    records.push(Record::Node { slot: node_slot::CHARTER, bytes: charter });
+    records.push(Record::Node { slot: node_slot::BOOTSTRAP_RECORD, bytes: bootstrap_record });
     // Last: a crash between the records leaves a directory that can be formed again.
     records.push(Record::Node { slot: node_slot::FORMATION, bytes: &encoded });
     let end = log.push(&records)?;

@@ -18,7 +18,7 @@
 //!   `Effects::received`. Links keep order, and lose messages only by breaking.
 //! - `Settings::observer` receives every applied batch. Batches flushed before a restart are not
 //!   repeated: read their state from the engine between `open` and the first `poll`.
-//! - On a full disk (`room`), proposals are refused and leadership is transferred.
+//! - On a full disk (`free_space`), proposals are refused and leadership is transferred.
 //! - `tick_hlc` issues timestamps. `None` means that the clock's bound is not durable yet: retry
 //!   after `poll`.
 //!
@@ -32,17 +32,17 @@
 //! - A read-index round gets its timestamp before its frames get theirs.
 
 mod clock;
+mod commands;
 mod drive;
 pub mod entry;
 mod error;
 mod features;
 mod formation;
+mod free_space;
 mod groups;
 mod log_view;
 mod peers;
-mod room;
 mod syncs;
-mod verbs;
 mod workers;
 
 use std::path::Path;
@@ -59,16 +59,16 @@ pub use clock::ClockNews;
 pub use error::{Error, Refused, Result};
 pub use features::refuse_unnamed;
 pub use formation::{Formation, FormedMember, form};
+pub use free_space::DiskReport;
 pub use peers::Received;
-pub use room::DiskReport;
 pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer};
 
 use clock::{Stamps, read_support};
 use entry::NewEntry;
 use features::{Features, read_features};
 use formation::{node_slot, read_bound, read_formation, renew_formation};
+use free_space::SpaceWatch;
 use groups::restore_groups;
-use room::RoomWatch;
 use syncs::SyncWatch;
 use workers::apply::{Applier, Report};
 use workers::{EngineWorker, LogWorker};
@@ -197,7 +197,7 @@ pub struct Replication {
     syncs: SyncWatch,
     /// Bytes of entries that this start applies again: tables did not hold them.
     replayed_bytes: u64,
-    watch: RoomWatch,
+    watch: SpaceWatch,
     /// The last turn ran out of its time budget.
     has_more: bool,
     /// Why the node must end.
@@ -216,8 +216,8 @@ impl Replication {
         random: Box<dyn Random>,
     ) -> Result<Self> {
         let engine = open_engine(Arc::clone(&fs), dir, &settings, &runtime, &clock)?;
-        let watch = RoomWatch::open(fs, settings.disk_reserve, &runtime)
-            .map_err(|e| phantom_lsm::Error::io("ask for the disk's room", &e))?;
+        let watch = SpaceWatch::open(fs, settings.disk_reserve, &runtime)
+            .map_err(|e| phantom_lsm::Error::io("ask for the disk's space", &e))?;
         let log = Arc::clone(engine.log());
         let formation = own_formation(&log, settings.cluster)?;
         let incarnation = count_start(&log)?;
@@ -286,7 +286,7 @@ impl Replication {
             failed: None,
         };
         if opened.disk().is_short() {
-            opened.room_changed();
+            opened.space_changed();
         }
         Ok(opened)
     }

@@ -8,7 +8,7 @@ use phantom_base::{Random, SeededRandom, Spawner};
 use super::queue::{JobQueue, ParseQueue};
 use super::threads::Alive;
 use super::{Job, Mailbox, Pool, Service, Steps, one_step};
-use crate::runtime::Bell;
+use crate::runtime::Waker;
 
 /// The service that writes and syncs the log.
 const LOG: &str = "log";
@@ -113,8 +113,8 @@ impl Inline {
 
     pub fn parse_and_wait(&self, mut steps: Steps) {
         let queue = Arc::clone(self.parse.lock().get_or_insert_with(|| self.parse_workers()));
-        let done = Mailbox::new(Bell::silent());
-        let (ended, post) = (Arc::new(super::Doorbell::default()), done.clone());
+        let done = Mailbox::new(Waker::silent());
+        let (ended, post) = (Arc::new(super::WorkerWaker::default()), done.clone());
         let ring = Arc::clone(&ended);
         let all = move || {
             while steps() {}

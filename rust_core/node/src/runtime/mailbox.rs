@@ -9,28 +9,28 @@ use rustix::event::{EventfdFlags, eventfd};
 
 /// A waker, with a file descriptor that its owner can sleep on. Clones share their state.
 #[derive(Clone)]
-pub struct Bell(Arc<Inner>);
+pub struct Waker(Arc<Inner>);
 
 struct Inner {
-    bell: base::Bell,
+    waker: base::Waker,
     fd: Option<OwnedFd>,
 }
 
-impl Bell {
+impl Waker {
     /// Creates a waker backed by an eventfd.
     pub fn with_eventfd() -> std::io::Result<Self> {
         let fd = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        Ok(Self(Arc::new(Inner { bell: base::Bell::new(), fd: Some(fd) })))
+        Ok(Self(Arc::new(Inner { waker: base::Waker::new(), fd: Some(fd) })))
     }
 
     /// Creates a waker without a descriptor, for simulations, which never sleep.
     pub fn silent() -> Self {
-        Self(Arc::new(Inner { bell: base::Bell::new(), fd: None }))
+        Self(Arc::new(Inner { waker: base::Waker::new(), fd: None }))
     }
 
     /// Signals the waker; the descriptor becomes readable if the owner is asleep.
     pub fn ring(&self) {
-        if self.0.bell.ring() {
+        if self.0.waker.ring() {
             self.wake();
         }
     }
@@ -45,12 +45,12 @@ impl Bell {
     /// Announces that the owner is about to wait on the descriptor. Returns false if a signal is
     /// pending: the owner must then not wait.
     pub fn lie_down(&self) -> bool {
-        self.0.bell.lie_down()
+        self.0.waker.lie_down()
     }
 
     /// Announces that the owner is awake, whatever woke it.
     pub fn get_up(&self) {
-        self.0.bell.get_up();
+        self.0.waker.get_up();
     }
 
     /// Like `lie_down`, for an owner that will wait regardless: a pending signal makes the
@@ -63,12 +63,12 @@ impl Bell {
 
     /// Clears the signal, and returns whether it was set. Later posts set it again.
     pub fn hush(&self) -> bool {
-        self.0.bell.hush()
+        self.0.waker.hush()
     }
 
     /// Whether the waker was signalled since the last `hush`.
     pub fn has_rung(&self) -> bool {
-        self.0.bell.has_rung()
+        self.0.waker.has_rung()
     }
 
     /// Drains the descriptor. Call whenever it is readable, even after a spurious wakeup.
@@ -88,24 +88,24 @@ impl Bell {
 /// A queue from workers to the node. Clones are the same queue.
 pub struct Mailbox<T> {
     posted: Arc<Mutex<Vec<T>>>,
-    bell: Bell,
+    waker: Waker,
 }
 
 impl<T> Clone for Mailbox<T> {
     fn clone(&self) -> Self {
-        Self { posted: Arc::clone(&self.posted), bell: self.bell.clone() }
+        Self { posted: Arc::clone(&self.posted), waker: self.waker.clone() }
     }
 }
 
 impl<T> Mailbox<T> {
-    pub(super) fn new(bell: Bell) -> Self {
-        Self { posted: Arc::default(), bell }
+    pub(super) fn new(waker: Waker) -> Self {
+        Self { posted: Arc::default(), waker }
     }
 
     /// Queues `item` and wakes the node.
     pub fn post(&self, item: T) {
         self.posted.lock().push(item);
-        self.bell.ring();
+        self.waker.ring();
     }
 
     /// Takes all posted items, in order.

@@ -22,8 +22,8 @@ use std::time::Duration;
 
 use phantom_base::{SeededRandom, Spawner};
 
-pub use mailbox::{Bell, Mailbox};
-pub use queue::Doorbell;
+pub use mailbox::{Mailbox, Waker};
+pub use queue::WorkerWaker;
 
 use inline::Inline;
 use threads::Threads;
@@ -66,7 +66,7 @@ pub trait Service: Send + Sync {
 /// The workers of one node.
 pub struct Runtime {
     mode: Mode,
-    bell: Bell,
+    waker: Waker,
 }
 
 enum Mode {
@@ -77,14 +77,14 @@ enum Mode {
 impl Runtime {
     /// Real workers; `cores` SQL workers, at least one.
     pub fn threads(spawner: Arc<dyn Spawner>, cores: usize) -> std::io::Result<Self> {
-        let bell = Bell::with_eventfd()?;
-        Ok(Self { mode: Mode::Threads(Threads::new(spawner, cores.max(1))), bell })
+        let waker = Waker::with_eventfd()?;
+        Ok(Self { mode: Mode::Threads(Threads::new(spawner, cores.max(1))), waker })
     }
 
     /// No workers: `step` does everything, in an order that `random` draws. `spawner` makes the
     /// parse pool's threads when the first text is parsed.
     pub fn inline(spawner: Arc<dyn Spawner>, random: SeededRandom) -> Self {
-        Self { mode: Mode::Inline(Inline::new(spawner, random)), bell: Bell::silent() }
+        Self { mode: Mode::Inline(Inline::new(spawner, random)), waker: Waker::silent() }
     }
 
     /// Whether `step` must be called.
@@ -160,35 +160,35 @@ impl Runtime {
 
     /// A queue into which workers post and from which the node takes.
     pub fn mailbox<T: Send>(&self) -> Mailbox<T> {
-        Mailbox::new(self.bell.clone())
+        Mailbox::new(self.waker.clone())
     }
 
     /// The descriptor that becomes readable when a worker posts while the node sleeps, until it is
     /// read; `None` inline.
     pub fn wakefd(&self) -> Option<BorrowedFd<'_>> {
-        self.bell.fd()
+        self.waker.fd()
     }
 
     /// Announces that the node is about to wait on `wakefd`. Returns false if something was posted:
     /// the node must then not wait.
     pub fn lie_down(&self) -> bool {
-        self.bell.lie_down()
+        self.waker.lie_down()
     }
 
     /// Announces that the node is awake, whatever woke it.
     pub fn get_up(&self) {
-        self.bell.get_up();
+        self.waker.get_up();
     }
 
     /// Clears the waker's signal, and returns whether it was set. Call before emptying the
     /// mailboxes.
     pub fn hush(&self) -> bool {
-        self.bell.hush()
+        self.waker.hush()
     }
 
     /// Whether something was posted since the last `hush`.
     pub fn has_rung(&self) -> bool {
-        self.bell.has_rung()
+        self.waker.has_rung()
     }
 
     /// Runs a job on its own thread and waits at most `patience`. On timeout it returns `None` and
@@ -261,7 +261,7 @@ mod tests {
         let mut posted = mailbox.take();
         posted.sort_unstable();
         assert_eq!(posted, (1..=50).chain(100..150).collect::<Vec<_>>());
-        assert!(runtime.hush(), "the bell rang");
+        assert!(runtime.hush(), "the waker rang");
         assert!(!runtime.hush(), "once");
     }
 
@@ -273,7 +273,7 @@ mod tests {
         ];
         for runtime in runtimes {
             let mailbox = runtime.mailbox();
-            let all_are_there = Arc::new(Doorbell::default());
+            let all_are_there = Arc::new(WorkerWaker::default());
             if !runtime.is_inline() {
                 let waits = Arc::clone(&all_are_there);
                 let wait = move || {
@@ -290,7 +290,7 @@ mod tests {
                 };
                 runtime.submit_turns(Box::new(steps));
             }
-            let (last, ended) = (mailbox.clone(), Arc::new(Doorbell::default()));
+            let (last, ended) = (mailbox.clone(), Arc::new(WorkerWaker::default()));
             let rings = Arc::clone(&ended);
             let mut turns = 0;
             let end = move || {
@@ -315,7 +315,7 @@ mod tests {
         let runtime = Runtime::threads(Arc::new(RealSpawner), 1).unwrap();
         let long = Duration::from_secs(600);
         assert_eq!(runtime.run_apart("quick", long, || 7), Some(7));
-        let stuck = Arc::new(Doorbell::default());
+        let stuck = Arc::new(WorkerWaker::default());
         let held = Arc::clone(&stuck);
         let hang = move || held.wait(long);
         assert_eq!(runtime.run_apart("slow", Duration::from_millis(1), hang), None);
@@ -347,7 +347,7 @@ mod tests {
     fn long_texts_take_turns_and_hold_no_short_one_up() {
         let runtime = Runtime::threads(Arc::new(RealSpawner), 1).unwrap();
         let done = Arc::new(AtomicUsize::new(0));
-        let (mailbox, bell) = (runtime.mailbox(), Arc::new(Doorbell::default()));
+        let (mailbox, waker) = (runtime.mailbox(), Arc::new(WorkerWaker::default()));
         // None of them ends before all short ones are done.
         for long in 0..8 {
             let (done, mailbox) = (Arc::clone(&done), mailbox.clone());
@@ -361,15 +361,15 @@ mod tests {
             runtime.submit_steps(Box::new(steps), true);
         }
         for _ in 0..50 {
-            let (done, bell) = (Arc::clone(&done), Arc::clone(&bell));
+            let (done, waker) = (Arc::clone(&done), Arc::clone(&waker));
             let short = move || {
                 done.fetch_add(1, Ordering::SeqCst);
-                bell.ring();
+                waker.ring();
             };
             runtime.submit(Pool::Parse, Box::new(short));
         }
         while done.load(Ordering::SeqCst) < 50 {
-            bell.wait(Duration::from_secs(1));
+            waker.wait(Duration::from_secs(1));
         }
         runtime.close();
         let mut ended = mailbox.take();
@@ -380,8 +380,8 @@ mod tests {
     #[test]
     fn inline_parsing_has_ended_when_submit_returns_and_has_a_deep_stack() {
         fn deep(n: u32) -> u32 {
-            let room = std::hint::black_box([n; 64]);
-            if n == 0 { room[0] } else { deep(n - 1) + 1 }
+            let free_space = std::hint::black_box([n; 64]);
+            if n == 0 { free_space[0] } else { deep(n - 1) + 1 }
         }
         let runtime = Runtime::inline(Arc::new(RealSpawner), SeededRandom::new(1));
         let answer = Arc::new(Mutex::new(0));

@@ -140,12 +140,12 @@ struct Rung {
 
 /// The waker of a service's threads.
 #[derive(Default)]
-pub struct Doorbell {
+pub struct WorkerWaker {
     state: Mutex<Rung>,
     changed: Condvar,
 }
 
-impl Doorbell {
+impl WorkerWaker {
     /// Wakes one thread, since there may be an item.
     pub fn ring(&self) {
         self.state.lock().rung = true;

@@ -192,15 +192,15 @@ mod tests {
     use crate::catalog::Catalog;
     use crate::runtime::Runtime;
     use crate::runtime::real::RealSpawner;
-    use crate::session::{Door, SLOTS};
+    use crate::session::{Protocol, SLOTS};
 
     #[test]
     fn a_session_keeps_its_pid_for_itself_when_pids_come_round() {
         let runtime = Runtime::inline(Arc::new(RealSpawner), SeededRandom::new(1));
         let mut sessions = Sessions::new(3, 100, Catalog::default(), Arc::new(runtime));
-        let first = sessions.open(Door::Pg, "local", 7).expect("there is room");
+        let first = sessions.open(Protocol::Pg, "local", 7).expect("there is space");
         sessions.next = first + SLOTS as u64;
-        let second = sessions.open(Door::Pg, "local", 7).expect("there is room");
+        let second = sessions.open(Protocol::Pg, "local", 7).expect("there is space");
         let pid = |id| sessions.live.get(&id).expect("it is open").pg.identity().pid;
         assert_ne!(pid(first), pid(second));
         for id in [first, second] {

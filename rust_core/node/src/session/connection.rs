@@ -8,21 +8,26 @@ use phantom_wire::pg::{Admission, Identity};
 
 use super::roles::logins::Entering;
 use super::state::Session;
-use super::{Below, Door, SLOT_BITS, SessionEvent, SessionId, SessionOut, Sessions};
+use super::{Below, Protocol, SLOT_BITS, SessionEvent, SessionId, SessionOut, Sessions};
 
 impl Sessions {
     /// Opens a session for a client at address `from`. `secret` authenticates cancel requests.
     ///
     /// # Errors
     /// `53300` beyond the limit.
-    pub fn open(&mut self, door: Door, from: &str, secret: u32) -> Result<SessionId, Error> {
+    pub fn open(
+        &mut self,
+        protocol: Protocol,
+        from: &str,
+        secret: u32,
+    ) -> Result<SessionId, Error> {
         if self.live.len() >= self.limit {
             let message = "sorry, too many clients already";
             return Err(
                 Error::new(sqlstate::TOO_MANY_CONNECTIONS, message).with_severity(Severity::Fatal)
             );
         }
-        Ok(self.add(|pid| Session::new(door, from, Identity { pid, secret })))
+        Ok(self.add(|pid| Session::new(protocol, from, Identity { pid, secret })))
     }
 
     /// Allocates an id and a pid, and adds the session that `new` creates with that pid.

@@ -7,19 +7,26 @@
 //! id.
 //!
 //! ```text
-//! state        one session and its statement    plans      the plan cache
-//! connection   input, output, open and close    texts      parsing and binding on the parse pool
-//! run          execution of statements          asked      requests to the control plane
-//! cancel       cancellation and timeouts        slow       statement timing, the slow statement log
-//! transaction  uncommitted writes, COMMIT       sequences  `setval`
-//! roles        logins and privileges            temporary  the schemas of temporary tables
-//! own          the control plane's statements   errands    internal requests before a statement runs
+//! state              one session and its statement
+//! plans              the plan cache
+//! connection         input, output, open and close
+//! texts              parsing and binding on the parse pool
+//! run                execution of statements
+//! decisions          requests to the control plane
+//! cancel             cancellation and timeouts
+//! slow               statement timing, the slow statement log
+//! transaction        uncommitted writes, COMMIT
+//! sequences          `setval`
+//! roles              logins and privileges
+//! temporary          the schemas of temporary tables
+//! own                the control plane's statements
+//! internal_requests  requests sent before a statement runs
 //! ```
 
-mod asked;
 mod cancel;
 mod connection;
-mod errands;
+mod decisions;
+mod internal_requests;
 mod own;
 mod plans;
 mod roles;
@@ -46,7 +53,7 @@ use crate::gateway::{self, Gateway, Leaders, Owner};
 use crate::health::{Profile, Tally};
 use crate::runtime::{Mailbox, Runtime};
 use crate::span::Spans;
-use asked::routes::Routes;
+use decisions::routes::Routes;
 use plans::PlanCache;
 use slow::{Slow, Wait};
 use state::{Again, Session};
@@ -65,14 +72,14 @@ pub type SessionId = u64;
 
 /// The protocol of the listener that a client connected to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Door {
+pub enum Protocol {
     /// The PostgreSQL protocol.
     Pg,
     /// The PostgreSQL protocol for readers: sessions start read-only and read this node's replicas.
     PgRead,
 }
 
-pub use asked::SessionEvent;
+pub use decisions::SessionEvent;
 pub use own::OwnNews;
 pub use plans::CatalogWait;
 pub use roles::logins::Logins;
@@ -253,7 +260,7 @@ impl Sessions {
     /// Returns whether any progress was made.
     pub fn turn(&mut self, below: &mut Below<'_>) -> bool {
         self.started.get_or_insert(below.wall_us);
-        let mut moved = self.heed_signals(below);
+        let mut moved = self.on_signals(below);
         for prepared in self.prepared.take() {
             moved = true;
             self.was_prepared(below, prepared);
@@ -402,7 +409,10 @@ impl Sessions {
         }
         if running.is_given {
             below.tell(gateway::Input::Cancel(Owner::Session(id, running.number)));
-            if running.errands.is_some_and(|errands| errands.leaves_doubt()) {
+            if running
+                .internal_requests
+                .is_some_and(|internal_requests| internal_requests.leaves_doubt())
+            {
                 self.doubt_locks(below, id);
             }
         }

@@ -8,7 +8,7 @@ use phantom_sql::catalog::POSTGRES;
 use phantom_wire::pg::Identity;
 
 use super::state::Session;
-use super::{Below, Door, SessionEvent, SessionId, Sessions};
+use super::{Below, Protocol, SessionEvent, SessionId, Sessions};
 use crate::control;
 
 /// The statement timeout. An endless wait would hold the statement's locks and block its caller.
@@ -37,7 +37,7 @@ pub struct OwnNews {
 impl Sessions {
     /// Starts a statement for the control plane. Its result is reported under `token`.
     pub fn run_own(&mut self, below: &mut Below<'_>, token: u64, text: &str) {
-        let id = self.add(|pid| Session::new(Door::Pg, "", Identity { pid, secret: 0 }));
+        let id = self.add(|pid| Session::new(Protocol::Pg, "", Identity { pid, secret: 0 }));
         let role = self.snapshot().role_by_oid(POSTGRES).map(|role| role.name.clone());
         let session = self.live.get_mut(&id).expect("it was just added");
         session.pg.serve_as(&role.unwrap_or_default(), TIMEOUT);

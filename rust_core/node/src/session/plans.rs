@@ -16,7 +16,7 @@ use phantom_sql::statement;
 use phantom_types::ENUM_IN;
 use phantom_wire::pg::{Outcome, Piece};
 
-use super::asked::routes::Route;
+use super::decisions::routes::Route;
 pub(super) use super::texts::is_current;
 use super::texts::{Bound, Stepped, Task, TextWork, bound_anew, declared_types};
 use super::{SessionId, Sessions};

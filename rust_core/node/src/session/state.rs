@@ -10,15 +10,15 @@ use phantom_sql::system::Usage;
 use phantom_types::{Datum, QueryMemory, Share};
 use phantom_wire::pg::{Identity, Outcome, PgSession};
 
-use super::asked::schema::Change;
-use super::errands::Errands;
-use super::errands::locks::Locks;
-use super::errands::tables::PendingLocks;
+use super::decisions::schema::Change;
+use super::internal_requests::InternalRequests;
+use super::internal_requests::locks::Locks;
+use super::internal_requests::tables::PendingLocks;
 use super::roles::logins::Entering;
 use super::roles::rights::Almighty;
 use super::slow::Timing;
 use super::transaction::Transaction;
-use super::{Door, SessionEvent};
+use super::{Protocol, SessionEvent};
 use crate::gateway::Delivery;
 use crate::leader::work::{Call, Staleness, Work};
 use phantom_sql::catalog::CatalogSnapshot;
@@ -27,7 +27,7 @@ use phantom_sql::catalog::CatalogSnapshot;
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own, and no state")]
 pub struct Session {
     pub pg: PgSession,
-    pub door: Door,
+    pub protocol: Protocol,
     /// The part of the session's usage that the node's counters already include.
     pub counted: Usage,
     /// The statement that runs.
@@ -120,7 +120,7 @@ pub struct Running {
     /// The statement's outcome, held back while those calls are written.
     pub then: Option<Outcome>,
     /// The internal requests that precede the statement's execution.
-    pub errands: Option<Box<Errands>>,
+    pub internal_requests: Option<Box<InternalRequests>>,
     /// The statement that begins once its transaction has its idempotency key.
     pub behind_key: Option<Box<Again>>,
     /// The locks that a LOCK TABLE still needs.
@@ -149,7 +149,7 @@ impl Running {
             change: None,
             sets: Vec::new(),
             then: None,
-            errands: None,
+            internal_requests: None,
             behind_key: None,
             table_locks: Vec::new(),
         }
@@ -163,13 +163,13 @@ impl Running {
 
 impl Session {
     /// Creates a session for a client of the given protocol.
-    pub fn new(door: Door, from: &str, identity: Identity) -> Self {
-        let pg = match door {
-            Door::Pg | Door::PgRead => PgSession::new(identity),
+    pub fn new(protocol: Protocol, from: &str, identity: Identity) -> Self {
+        let pg = match protocol {
+            Protocol::Pg | Protocol::PgRead => PgSession::new(identity),
         };
         Self {
             pg,
-            door,
+            protocol,
             counted: Usage::default(),
             running: None,
             transaction: None,

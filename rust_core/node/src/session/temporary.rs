@@ -10,7 +10,7 @@ use minicbor::Encoder;
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_types::{TEMPORARY, is_temporary};
 
-use super::asked::WRITES;
+use super::decisions::WRITES;
 use super::{SessionId, Sessions};
 
 /// The owner of a temporary schema.

@@ -4,7 +4,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, SeededRandom, Term, Timestamp};
 use phantom_types::QueryMemory;
 
-use super::{Below, Door, SessionId, Sessions};
+use super::{Below, Protocol, SessionId, Sessions};
 use crate::catalog::Catalog;
 use crate::commit::{Commits, Records};
 use crate::gateway::{Gateway, Leaders};
@@ -60,7 +60,7 @@ impl Connection {
         let (spans, commits) =
             (Spans::new(&runtime, 1 << 20), Commits::new(Records::new(Arc::default())));
         let mut sessions = Sessions::new(3, 100, Catalog::default(), Arc::new(runtime));
-        let id = sessions.open(Door::Pg, "local", 7).expect("there is room");
+        let id = sessions.open(Protocol::Pg, "local", 7).expect("there is space");
         let gateway = Gateway::new(NodeId(3), QueryMemory::alone(1 << 20));
         let mut connection = Self { sessions, gateway, spans, commits, id };
         connection.say(b"\0\0\0\x29\0\x03\0\0user\0postgres\0database\0postgres\0\0");

@@ -4,7 +4,7 @@
 //! ```text
 //! machines    nodes with disks and clocks, and what runs on them; links are what lies between
 //! trouble     what goes wrong with machines, drawn by the seed; seeds says which seeds
-//! world       machines with replication alone, for the tests in `chaos`, `room` and `rules`
+//! world       machines with replication alone, for the tests in `chaos`, `free_space` and `rules`
 //! trace       a seed gives the same run in every process
 //! threads     the same objects with real threads
 //! networks    nodes that were started with different networks
@@ -19,13 +19,13 @@
 mod chaos;
 #[path = "../kit/clock.rs"]
 mod clock;
+mod free_space;
 mod groups;
 mod judge;
 mod late;
 mod links;
 mod machines;
 mod networks;
-mod room;
 mod rules;
 #[path = "../kit/seeds.rs"]
 mod seeds;

@@ -10,7 +10,7 @@ use phantom_base::{LogIndex, ReplicaId, Term, mark};
 use super::{Context, Group, Role, Votes};
 use crate::machine::Act;
 use crate::quorum::majority;
-use crate::{Body, ElectionCause, Event, LostWhy, Parting, Position, Refused};
+use crate::{Body, ElectionCause, Event, LeadershipTransfer, LostWhy, Position, Refused};
 
 impl Group {
     /// Starts an election. With `prevote` the term rises only if a majority would vote for this
@@ -63,8 +63,8 @@ impl Group {
         self.voted(cx);
         cx.out.hold(self.needs, Act::OwnVote { gid: self.gid, term: self.term });
         let last = self.log.last_position();
-        let is_heir = self.permit.term.next() == self.term;
-        let permit = if is_heir { self.permit } else { Parting::default() };
+        let is_transfer_target = self.permit.term.next() == self.term;
+        let permit = if is_transfer_target { self.permit } else { LeadershipTransfer::default() };
         self.broadcast(self.term, &Body::Vote { last, permit }, cx);
     }
 
@@ -131,18 +131,18 @@ impl Group {
         last: Position,
         cx: &mut Context<'_>,
     ) {
-        let parting = self.parting(cx);
+        let transfer = self.transfer(cx);
         if asked <= self.term {
             // The asker is behind: the answer carries our term, which it will adopt.
-            return self.answer(from, Body::PreVoteAnswer { granted: false, parting }, cx);
+            return self.answer(from, Body::PreVoteAnswer { granted: false, transfer }, cx);
         }
         let is_bound = self.bound_to(cx).is_some_and(|leader| leader != from);
         if is_bound || self.hears_leader(cx) || self.awaits_candidate(cx) {
             mark!("pre_candidate_ignored_while_leader_is_heard");
         } else if self.has_votable_log(last) {
-            self.send(from, asked, Body::PreVoteAnswer { granted: true, parting }, cx);
+            self.send(from, asked, Body::PreVoteAnswer { granted: true, transfer }, cx);
         } else {
-            self.answer(from, Body::PreVoteAnswer { granted: false, parting }, cx);
+            self.answer(from, Body::PreVoteAnswer { granted: false, transfer }, cx);
         }
     }
 
@@ -274,20 +274,20 @@ impl Group {
             return Err(self.not_leader());
         }
         let served = cx.support.hlc();
-        self.broadcast(self.term, &Body::Farewell { served }, cx);
+        self.broadcast(self.term, &Body::Resignation { served }, cx);
         self.become_follower(self.term, None, why, cx);
         // Wait the longest timeout, so that another member campaigns first.
         self.deadline = cx.now + cx.limits.election_max_ns;
         Ok(())
     }
 
-    pub(super) fn on_farewell(&mut self, from: ReplicaId, cx: &mut Context<'_>) {
+    pub(super) fn on_resignation(&mut self, from: ReplicaId, cx: &mut Context<'_>) {
         if self.leader.is_none_or(|leader| leader == from) && !self.is_leader() {
             self.leader = None;
             self.heard_at = None;
             self.fail_barriers(self.not_leader(), cx);
             self.deadline = cx.now;
-            self.hastened = Some(ElectionCause::Farewell);
+            self.hastened = Some(ElectionCause::Resignation);
         }
     }
 

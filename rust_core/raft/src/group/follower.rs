@@ -4,7 +4,9 @@ use phantom_base::{LogIndex, ReplicaId, mark};
 
 use super::{Context, Group};
 use crate::machine::Act;
-use crate::{Body, Contradiction, Entry, Line, LineAnswer, LogRecord, LostWhy, Position, Room};
+use crate::{
+    Body, Contradiction, Entry, FreeSpace, Line, LineAnswer, LogRecord, LostWhy, Position,
+};
 
 impl Group {
     pub(super) fn on_append(
@@ -28,9 +30,9 @@ impl Group {
         }
         let matched = entries.last().map_or(prev.index, |entry| entry.index);
         let is_new = |e: &Entry| self.log.term_at(e.index) != Some(e.term);
-        if cx.room == Room::None && self.spares_full && entries.iter().any(is_new) {
+        if cx.free_space == FreeSpace::None && self.spares_full && entries.iter().any(is_new) {
             // Send no reply: entries that are not stored must not be acknowledged.
-            mark!("entries_not_taken_for_want_of_room");
+            mark!("entries_not_taken_for_want_of_space");
             return;
         }
         let commit = self.commit.max(commit.min(matched));
@@ -102,7 +104,7 @@ impl Group {
             mark!("message_of_another_replica_dropped");
             return Ok(None);
         }
-        self.doubt_line(line)?;
+        self.validate_line(line)?;
         if line.term > self.term {
             self.become_follower(line.term, None, LostWhy::NewerTerm, cx);
         }

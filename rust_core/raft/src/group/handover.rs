@@ -13,32 +13,35 @@ use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 
 use super::{Context, Group, Role};
 use crate::progress::{Progress, State};
-use crate::{Body, ElectionCause, LostWhy, Parting, Refused};
+use crate::{Body, ElectionCause, LeadershipTransfer, LostWhy, Refused};
 
 impl Group {
-    /// Starts a leadership transfer to `heir`, or to any member if that is `NONE`.
+    /// Starts a leadership transfer to `transfer_target`, or to any member if that is `NONE`.
     ///
     /// # Errors
     /// Refused if this replica does not lead, or if there is no eligible target.
-    pub fn leave(&mut self, heir: NodeId, cx: &mut Context<'_>) -> Result<(), Refused> {
+    pub fn leave(&mut self, transfer_target: NodeId, cx: &mut Context<'_>) -> Result<(), Refused> {
         if !self.is_leader() {
             return Err(self.not_leader());
         }
-        if !self.heirs(heir, cx).any(|f| matches!(f.state, State::Replicate(_))) {
-            return Err(Refused::NoHeir);
+        if !self
+            .transfer_targets(transfer_target, cx)
+            .any(|f| matches!(f.state, State::Replicate(_)))
+        {
+            return Err(Refused::NoTransferTarget);
         }
         let Role::Leader(leader) = &mut self.role else { unreachable!("it leads") };
         leader.leaving_since.get_or_insert(cx.now);
-        leader.heir = heir;
+        leader.transfer_target = transfer_target;
         Ok(())
     }
 
-    fn heirs<'a>(
+    fn transfer_targets<'a>(
         &'a self,
         wanted: NodeId,
         cx: &Context<'_>,
     ) -> impl Iterator<Item = &'a Progress> + use<'a> {
-        self.roomy(cx).filter(move |f| wanted == NodeId::NONE || wanted == f.member.node)
+        self.with_space(cx).filter(move |f| wanted == NodeId::NONE || wanted == f.member.node)
     }
 
     /// Whether a leadership transfer is pending, so that proposals are refused.
@@ -53,11 +56,15 @@ impl Group {
         }
         let last = self.log.last();
         let Role::Leader(leader) = &self.role else { unreachable!("it leaves") };
-        let Some(ready) = self.heirs(leader.heir, cx).find(|f| f.matched == last) else { return };
-        let heir = ready.member.replica;
+        let Some(ready) =
+            self.transfer_targets(leader.transfer_target, cx).find(|f| f.matched == last)
+        else {
+            return;
+        };
+        let transfer_target = ready.member.replica;
         mark!("leadership_handed_over");
         let served = cx.support.hlc();
-        self.broadcast(self.term, &Body::Handover { heir, served }, cx);
+        self.broadcast(self.term, &Body::Handover { transfer_target, served }, cx);
         if mutant!("lease_kept_after_transfer") {
             let Role::Leader(leader) = &mut self.role else { unreachable!("it leads") };
             leader.leaving_since = None;
@@ -69,21 +76,21 @@ impl Group {
     }
 
     /// Abandons a transfer whose target has not caught up within an election timeout.
-    pub(super) fn stay_without_heir(&mut self, cx: &Context<'_>) {
+    pub(super) fn stay_without_transfer_target(&mut self, cx: &Context<'_>) {
         let patience = cx.limits.election_min_ns;
         if let Role::Leader(leader) = &mut self.role
             && leader.leaving_since.is_some_and(|since| cx.now.saturating_sub(since) > patience)
         {
-            mark!("no_heir_caught_up");
+            mark!("no_transfer_target_caught_up");
             leader.leaving_since = None;
         }
     }
 
-    /// Handles the leader's announcement that it stepped down in favour of `heir`.
+    /// Handles the leader's announcement that it stepped down in favour of `transfer_target`.
     pub(super) fn on_handover(
         &mut self,
         from: ReplicaId,
-        heir: ReplicaId,
+        transfer_target: ReplicaId,
         served: Timestamp,
         cx: &mut Context<'_>,
     ) {
@@ -95,15 +102,15 @@ impl Group {
         self.reset_deadline(cx);
         // A target whose clock is behind `served` waits for its election timer.
         let may_stand = !self.too_far_behind && self.bound_to(cx).is_none();
-        if heir == self.me.replica && may_stand {
-            self.permit = Parting { term: self.term, served };
+        if transfer_target == self.me.replica && may_stand {
+            self.permit = LeadershipTransfer { term: self.term, served };
             cx.out.elections.count(ElectionCause::Handover);
             self.stand(cx);
         }
     }
 
     /// Handles the old leader's permit in a transfer target's vote request.
-    pub(super) fn on_permit(&mut self, permit: Parting, cx: &mut Context<'_>) {
+    pub(super) fn on_permit(&mut self, permit: LeadershipTransfer, cx: &mut Context<'_>) {
         if permit.term == Term(0) || permit.term != self.term || self.is_leader() {
             return;
         }

@@ -9,7 +9,7 @@ use super::{Context, Group, Role};
 use crate::progress::{Progress, State};
 use crate::quorum;
 use crate::{
-    Body, Entries, Entry, Event, Line, LineAnswer, LostWhy, Position, Refused, Room, Token,
+    Body, Entries, Entry, Event, FreeSpace, Line, LineAnswer, LostWhy, Position, Refused, Token,
 };
 
 /// State that only a leader has.
@@ -28,7 +28,7 @@ pub struct Leader {
     /// When the pending leadership transfer began.
     pub(super) leaving_since: Option<Nanos>,
     /// The transfer target; `NONE` means the first member to catch up.
-    pub(super) heir: NodeId,
+    pub(super) transfer_target: NodeId,
     /// The latest known end of a majority's support. It never decreases.
     pub(super) expiry: Timestamp,
 }
@@ -62,7 +62,7 @@ impl Group {
             unsent: true,
             news_at: None,
             leaving_since: None,
-            heir: NodeId::NONE,
+            transfer_target: NodeId::NONE,
             expiry: Timestamp::MIN,
         }));
         cx.out.events.push(Event::BecameLeader { gid: self.gid, term: self.term });
@@ -86,7 +86,7 @@ impl Group {
     pub fn propose(
         &mut self,
         data: Arc<[u8]>,
-        makes_room: bool,
+        makes_space: bool,
         token: Token,
         cx: &mut Context<'_>,
     ) -> Result<LogIndex, Refused> {
@@ -98,7 +98,7 @@ impl Group {
         if bytes > cx.limits.entry_bytes_max {
             return Err(Refused::TooLarge { bytes });
         }
-        if !(self.has_room(cx) || makes_room && self.has_reserve(cx)) {
+        if !(self.has_space(cx) || makes_space && self.has_reserve(cx)) {
             return Err(Refused::DiskFull);
         }
         // One entry may always be in flight, or one above the bound could never be proposed.
@@ -210,7 +210,7 @@ impl Group {
         let mut followers = std::mem::take(&mut leader.followers);
         let mut lags = false;
         for follower in &mut followers {
-            if follower.is_short_of_room() {
+            if follower.is_short_of_space() {
                 self.send_to_the_short(follower, needs_all, entries, cx);
             } else {
                 while self.send_append(follower, Some(entries), cx) {}
@@ -303,7 +303,7 @@ impl Group {
         &mut self,
         from: NodeId,
         line: &LineAnswer,
-        room: Room,
+        free_space: FreeSpace,
         cx: &mut Context<'_>,
     ) {
         let stranger = self.member_of(line.from).is_none_or(|member| member.node != from);
@@ -323,19 +323,19 @@ impl Group {
         follower.applied = follower.applied.max(line.applied);
         follower.all_have = follower.all_have.max(line.all_have);
         follower.epoch = follower.epoch.max(line.epoch);
-        follower.room = Some(room);
+        follower.free_space = Some(free_space);
         follower.suspect_loss(cx.now, cx.limits);
         leader.unsent = true;
     }
 
     /// Records contact with a follower whose node confirmed the heartbeat's sum. Returns whether
     /// its free space level changed.
-    pub fn hear_follower(&mut self, now: Nanos, node: NodeId, room: Room) -> bool {
+    pub fn hear_follower(&mut self, now: Nanos, node: NodeId, free_space: FreeSpace) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let mut followers = leader.followers.iter_mut();
         let Some(follower) = followers.find(|f| f.member.node == node) else { return false };
         follower.heard_at = now;
-        let is_news = follower.room.replace(room) != Some(room);
+        let is_news = follower.free_space.replace(free_space) != Some(free_space);
         leader.unsent |= is_news;
         is_news
     }
@@ -362,7 +362,7 @@ impl Group {
             assert_eq!(led, Ok(()), "{}: a leader can step down", self.gid);
             return;
         }
-        self.stay_without_heir(cx);
+        self.stay_without_transfer_target(cx);
         self.repeat_round(cx);
     }
 

@@ -20,7 +20,7 @@ use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 use super::leader::Leader;
 use super::{Context, Group, Role};
 use crate::machine::Batch;
-use crate::{BarrierOutcome, Body, ElectionCause, Parting, quorum};
+use crate::{BarrierOutcome, Body, ElectionCause, LeadershipTransfer, quorum};
 
 /// A lapsed promise triggers an election only if the leader was also silent for this many
 /// heartbeats.
@@ -99,14 +99,14 @@ impl Group {
     }
 
     /// Records that `from` has stepped down. A promise to it ends once the local clock reaches
-    /// `parting.served`.
-    pub(super) fn part_from(&mut self, from: ReplicaId, parting: Parting) {
+    /// `transfer.served`.
+    pub(super) fn part_from(&mut self, from: ReplicaId, transfer: LeadershipTransfer) {
         if let Some(it) = &mut self.fortified
             && it.leader == from
-            && it.term <= parting.term
+            && it.term <= transfer.term
         {
             // Each release stays valid, so the earliest one applies.
-            let served = parting.served;
+            let served = transfer.served;
             it.released = Some(it.released.map_or(served, |before| before.min(served)));
         }
     }
@@ -115,16 +115,16 @@ impl Group {
     pub(super) fn free_the_fortified(&self, leader: &Leader, cx: &mut Context<'_>) {
         let served = cx.support.hlc();
         for follower in leader.followers.iter().filter(|follower| follower.epoch > 0) {
-            self.send(follower.member.replica, self.term, Body::Farewell { served }, cx);
+            self.send(follower.member.replica, self.term, Body::Resignation { served }, cx);
         }
     }
 
     /// The release to send to replicas that may still be bound to this one. A candidate gives none,
     /// since it may yet lead its term; a follower never leads its current term.
-    pub(super) fn parting(&self, cx: &Context<'_>) -> Parting {
+    pub(super) fn transfer(&self, cx: &Context<'_>) -> LeadershipTransfer {
         match self.role {
-            Role::Leader(_) | Role::Candidate(_) => Parting::default(),
-            _ => Parting { term: self.term, served: cx.support.hlc() },
+            Role::Leader(_) | Role::Candidate(_) => LeadershipTransfer::default(),
+            _ => LeadershipTransfer { term: self.term, served: cx.support.hlc() },
         }
     }
 

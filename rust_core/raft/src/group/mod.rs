@@ -1,20 +1,20 @@
 //! One group's replica on this node: its role, term, log and pending requests.
 //!
 //! The submodules are `election` (campaigns, votes, timers), `leader` (proposals, appends, commit),
-//! `follower` (messages from the leader), `belief` (message validation), `barrier` (read-index
-//! rounds), `lease` (lease reads), `room` (full disks), `handover` (leadership transfer) and
+//! `follower` (messages from the leader), `validation` (message validation), `barrier` (read-index
+//! rounds), `lease` (lease reads), `free_space` (full disks), `handover` (leadership transfer) and
 //! `check` (invariants). All their side effects go through `Context`.
 
 mod barrier;
-mod belief;
 mod check;
 mod election;
 mod follower;
+mod free_space;
 mod handover;
 mod leader;
 mod lease;
-mod room;
 mod status;
+mod validation;
 
 use std::sync::Arc;
 
@@ -24,8 +24,9 @@ use crate::entries::GroupLog;
 use crate::machine::{Act, Batch, Out};
 use crate::support::Support;
 use crate::{
-    Body, Contradiction, Done, ElectionCause, Entries, HardState, Identity, Limits, LogRecord,
-    LostWhy, Member, Message, Outcome, Parcel, Parting, Refused, Restored, Room, Token,
+    Body, Contradiction, Done, ElectionCause, Entries, FreeSpace, HardState, Identity,
+    LeadershipTransfer, Limits, LogRecord, LostWhy, Member, Message, Outcome, Parcel, Refused,
+    Restored, Token,
 };
 
 use barrier::Barriers;
@@ -43,7 +44,7 @@ pub struct Context<'a> {
     pub noop: &'a Arc<[u8]>,
     /// The last context given to a round or a read-index request of this node.
     pub contexts: &'a mut u64,
-    pub room: Room,
+    pub free_space: FreeSpace,
     pub support: &'a Support,
     /// How far clocks of other nodes may be ahead of this one's, in milliseconds.
     pub uncertainty_ms: u64,
@@ -97,7 +98,7 @@ pub struct Group {
     /// This replica's promise to its leader.
     fortified: Option<Fortified>,
     /// The old leader's permit, if this replica is a transfer target.
-    permit: Parting,
+    permit: LeadershipTransfer,
     /// When the leader of this term was last heard.
     heard_at: Option<Nanos>,
     /// When it voted in this term; not kept across restarts.
@@ -149,7 +150,7 @@ impl Group {
             applied,
             all_have: LogIndex(0),
             fortified: None,
-            permit: Parting::default(),
+            permit: LeadershipTransfer::default(),
             heard_at: None,
             voted_at: None,
             deadline: 0,
@@ -214,16 +215,16 @@ impl Group {
             return Ok(());
         }
         let Message { from, term, body, .. } = message;
-        self.doubt(from, term, &body)?;
-        self.step_believed(from, term, body, cx);
+        self.validate(from, term, &body)?;
+        self.step_validated(from, term, body, cx);
         Ok(())
     }
 
-    fn step_believed(&mut self, from: ReplicaId, term: Term, body: Body, cx: &mut Context<'_>) {
+    fn step_validated(&mut self, from: ReplicaId, term: Term, body: Body, cx: &mut Context<'_>) {
         match body {
             Body::PreVote { last } => return self.on_pre_vote(from, term, last, cx),
-            Body::PreVoteAnswer { granted, parting } => {
-                self.part_from(from, parting);
+            Body::PreVoteAnswer { granted, transfer } => {
+                self.part_from(from, transfer);
                 if granted {
                     return self.on_pre_vote_granted(from, term, cx);
                 }
@@ -236,8 +237,8 @@ impl Group {
                     return;
                 }
             }
-            Body::Farewell { served } | Body::Handover { served, .. } => {
-                self.part_from(from, Parting { term, served });
+            Body::Resignation { served } | Body::Handover { served, .. } => {
+                self.part_from(from, LeadershipTransfer { term, served });
             }
             _ => {}
         }
@@ -266,8 +267,10 @@ impl Group {
                 self.follow(from, cx);
                 self.learn_commit(index);
             }
-            Body::Farewell { .. } => self.on_farewell(from, cx),
-            Body::Handover { heir, served } => self.on_handover(from, heir, served, cx),
+            Body::Resignation { .. } => self.on_resignation(from, cx),
+            Body::Handover { transfer_target, served } => {
+                self.on_handover(from, transfer_target, served, cx);
+            }
             Body::TooFarBehind { first } => {
                 self.follow(from, cx);
                 self.on_too_far_behind(first, cx);

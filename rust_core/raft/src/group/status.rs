@@ -68,7 +68,7 @@ pub struct MemberStatus {
     pub too_far_behind: bool,
     /// Whether it reported free space below its reserve. Always false for the leader, whose disk
     /// the caller monitors.
-    pub short_of_room: bool,
+    pub short_of_space: bool,
 }
 
 impl Group {
@@ -86,7 +86,7 @@ impl Group {
                     applied: self.applied,
                     replicating: true,
                     too_far_behind: false,
-                    short_of_room: false,
+                    short_of_space: false,
                 };
                 let mut members = vec![own];
                 members.extend(leader.followers.iter().map(|f| MemberStatus {
@@ -96,7 +96,7 @@ impl Group {
                     applied: f.applied,
                     replicating: matches!(f.state, State::Replicate(_)),
                     too_far_behind: f.state == State::TooFarBehind,
-                    short_of_room: f.is_short_of_room(),
+                    short_of_space: f.is_short_of_space(),
                 }));
                 members.sort_by_key(|member| member.replica);
                 (RoleName::Leader, members)

@@ -16,7 +16,7 @@
 use phantom_base::{GroupId, Map, Nanos, NodeId, Term};
 
 use super::Machine;
-use crate::{Contradiction, Heartbeat, HeartbeatAnswer, Line, Parcel, Room};
+use crate::{Contradiction, FreeSpace, Heartbeat, HeartbeatAnswer, Line, Parcel};
 
 /// The heartbeat state for one peer.
 #[derive(Debug, Default)]
@@ -78,26 +78,26 @@ impl Machine {
     ) -> Result<(), Contradiction> {
         let (mut cx, groups) = self.split(now);
         let mut lines = Vec::with_capacity(beat.lines.len());
-        let mut believed = Ok(());
+        let mut validated = Ok(());
         for line in &beat.lines {
             let Some(group) = groups.get_mut(&line.gid) else { continue };
             match group.on_line(from, line, &mut cx) {
                 Ok(answer) => lines.extend(answer),
                 Err(lie) => {
-                    believed = Err(lie);
+                    validated = Err(lie);
                     break;
                 }
             }
         }
         self.touched.extend(lines.iter().map(|line| line.gid));
-        believed?;
+        validated?;
         let follows = beat.led.map(|led| self.follow_all(now, from, led));
         if !lines.is_empty() || follows.is_some() {
-            let room = match (self.room, follows) {
-                (Room::None, _) | (Room::Short, None) => Room::Scarce,
-                (room, _) => room,
+            let free_space = match (self.free_space, follows) {
+                (FreeSpace::None, _) | (FreeSpace::Short, None) => FreeSpace::Scarce,
+                (free_space, _) => free_space,
             };
-            let answer = HeartbeatAnswer { room, follows, lines };
+            let answer = HeartbeatAnswer { free_space, follows, lines };
             self.out.messages.push((from, Parcel::HeartbeatAnswer(answer)));
         }
         Ok(())
@@ -128,7 +128,7 @@ impl Machine {
         let (mut cx, groups) = self.split(now);
         for line in &answer.lines {
             if let Some(group) = groups.get_mut(&line.gid) {
-                group.on_line_answer(from, line, answer.room, &mut cx);
+                group.on_line_answer(from, line, answer.free_space, &mut cx);
             }
         }
         self.touched.extend(answer.lines.iter().map(|line| line.gid));
@@ -139,7 +139,7 @@ impl Machine {
             return;
         }
         for (gid, group) in &mut self.groups {
-            if group.hear_follower(now, from, answer.room) {
+            if group.hear_follower(now, from, answer.free_space) {
                 self.touched.insert(*gid);
             }
         }

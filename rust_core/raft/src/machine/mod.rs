@@ -22,8 +22,8 @@ use crate::group::{Context, Group, GroupStatus};
 use crate::support::Support;
 use crate::types::Noop;
 use crate::{
-    Committed, Contradiction, ElectionCause, Elections, Entries, Event, Identity, Limits, LostWhy,
-    Message, Parcel, Ready, Refused, Restored, Room, SupportState, Token,
+    Committed, Contradiction, ElectionCause, Elections, Entries, Event, FreeSpace, Identity,
+    Limits, LostWhy, Message, Parcel, Ready, Refused, Restored, SupportState, Token,
 };
 
 /// How many bits of a context count within one start of the node.
@@ -50,7 +50,7 @@ pub struct Machine {
     pushed: VecDeque<(Batch, Lsn)>,
     next_tick: Nanos,
     next_heartbeat: Nanos,
-    room: Room,
+    free_space: FreeSpace,
     support: Support,
     /// What each peer was told in heartbeats.
     pairs: Map<NodeId, Pair>,
@@ -88,7 +88,7 @@ impl Machine {
             pushed: VecDeque::new(),
             next_tick: 0,
             next_heartbeat: 0,
-            room: Room::Enough,
+            free_space: FreeSpace::Enough,
             support: Support::restore(identity.incarnation, limits.support_ns, support),
             pairs: Map::new(),
             withdrawals: 0,
@@ -135,7 +135,7 @@ impl Machine {
             random: &mut *self.random,
             noop: &self.noop,
             contexts: &mut self.contexts,
-            room: self.room,
+            free_space: self.free_space,
             support: &self.support,
             uncertainty_ms: self.uncertainty_ms,
             out: &mut self.out,
@@ -217,7 +217,7 @@ impl Machine {
         self.with(now, gid, |group, cx| group.propose(data.into(), false, token, cx))
     }
 
-    /// Like `propose`, for an entry that frees space. It is also accepted at `Room::Short`.
+    /// Like `propose`, for an entry that frees space. It is also accepted at `FreeSpace::Short`.
     pub fn propose_removal(
         &mut self,
         now: Nanos,
@@ -262,13 +262,18 @@ impl Machine {
     }
 
     /// Like `leave`, with a given transfer target; `NONE` means any.
-    pub fn leave_to(&mut self, now: Nanos, gid: GroupId, heir: NodeId) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| group.leave(heir, cx))
+    pub fn leave_to(
+        &mut self,
+        now: Nanos,
+        gid: GroupId,
+        transfer_target: NodeId,
+    ) -> Result<(), Refused> {
+        self.with(now, gid, |group, cx| group.leave(transfer_target, cx))
     }
 
     /// Sets this node's free space level. Leaders learn it from the next heartbeat answer.
-    pub fn set_room(&mut self, room: Room) {
-        self.room = room;
+    pub fn set_space(&mut self, free_space: FreeSpace) {
+        self.free_space = free_space;
     }
 
     /// Sets the expected log sync latency, which elections allow for.
@@ -278,15 +283,15 @@ impl Machine {
     }
 
     /// Whether a transfer target exists: a responsive, replicating member with enough free space.
-    pub fn has_heir(&mut self, now: Nanos, gid: GroupId) -> bool {
+    pub fn has_transfer_target(&mut self, now: Nanos, gid: GroupId) -> bool {
         let (cx, groups) = self.split(now);
-        groups.get(&gid).is_some_and(|group| group.has_heir(&cx))
+        groups.get(&gid).is_some_and(|group| group.has_transfer_target(&cx))
     }
 
     /// Whether this node leads the group and still awaits a member's report of its free space.
-    pub fn awaits_room(&mut self, now: Nanos, gid: GroupId) -> bool {
+    pub fn awaits_space(&mut self, now: Nanos, gid: GroupId) -> bool {
         let (cx, groups) = self.split(now);
-        groups.get(&gid).is_some_and(|group| group.awaits_room(&cx))
+        groups.get(&gid).is_some_and(|group| group.awaits_space(&cx))
     }
 
     /// Whether a responsive member with enough free space could be elected, even if it lags.

@@ -10,7 +10,7 @@ const ALL: [ElectionCause; 5] = [
     ElectionCause::Silence,
     ElectionCause::SupportWithdrawn,
     ElectionCause::Handover,
-    ElectionCause::Farewell,
+    ElectionCause::Resignation,
     ElectionCause::Alone,
 ];
 
@@ -82,20 +82,20 @@ fn a_promise_that_was_withdrawn_is_the_cause_where_its_leader_is_silent() {
 }
 
 #[test]
-fn a_leader_that_goes_and_one_that_names_an_heir_are_causes_of_their_own() {
+fn a_leader_that_goes_and_one_that_names_a_transfer_target_are_causes_of_their_own() {
     let mut cluster = led(3, limits());
     let now = cluster.now;
     cluster.machine(1).step_down(now, GROUP).expect("it leads");
     cluster.pump(1);
     cluster.settle(&[]);
     campaign(&mut cluster, 2);
-    assert_eq!(causes(&mut cluster, 2), [(ElectionCause::Farewell, 1)]);
+    assert_eq!(causes(&mut cluster, 2), [(ElectionCause::Resignation, 1)]);
     live(&mut cluster, &[1, 2, 3], 500);
     let now = cluster.now;
     cluster.machine(2).leave(now, GROUP).expect("others are there");
     live(&mut cluster, &[1, 2, 3], 500);
-    let heir = if cluster.machine(2).leader(GROUP) == NodeId(1) { 1 } else { 3 };
-    assert!(causes(&mut cluster, heir).contains(&(ElectionCause::Handover, 1)));
+    let transfer_target = if cluster.machine(2).leader(GROUP) == NodeId(1) { 1 } else { 3 };
+    assert!(causes(&mut cluster, transfer_target).contains(&(ElectionCause::Handover, 1)));
 }
 
 #[test]

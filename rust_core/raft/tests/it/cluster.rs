@@ -10,9 +10,9 @@ use phantom_base::{
     Timestamp,
 };
 use phantom_raft::{
-    BarrierOutcome, Body, Entries, Entry, Event, HardState, Identity, Limits, LogRecord, Machine,
-    Member, Outcome, Parcel, Parting, Promise, Ready, Restored, SupportState, decode_parcel,
-    encode_parcel,
+    BarrierOutcome, Body, Entries, Entry, Event, HardState, Identity, LeadershipTransfer, Limits,
+    LogRecord, Machine, Member, Outcome, Parcel, Promise, Ready, Restored, SupportState,
+    decode_parcel, encode_parcel,
 };
 
 pub const GROUP: GroupId = GroupId(1);
@@ -314,7 +314,7 @@ impl Cluster {
     /// Liveness and step-down messages may be sent without a timestamp.
     fn shows_stamp(&self, parcel: &Parcel) -> bool {
         let needs_none = match parcel {
-            Parcel::Group(m) => matches!(m.body, Body::Farewell { .. } | Body::Handover { .. }),
+            Parcel::Group(m) => matches!(m.body, Body::Resignation { .. } | Body::Handover { .. }),
             _ => true,
         };
         !needs_none || self.stamp.is_multiple_of(2)
@@ -559,14 +559,16 @@ pub fn show_parcel(parcel: &Parcel) -> String {
                     format!("Answer {} {index} {stamp:?}", show_context(*request))
                 }
                 Body::PreVote { last } => format!("PreVote {{ last: {last:?} }}"),
-                Body::Vote { last, permit } if *permit == Parting::default() => {
+                Body::Vote { last, permit } if *permit == LeadershipTransfer::default() => {
                     format!("Vote {{ last: {last:?} }}")
                 }
                 Body::PreVoteAnswer { granted, .. } => {
                     format!("PreVoteAnswer {{ granted: {granted} }}")
                 }
-                Body::Farewell { .. } => "Farewell".to_owned(),
-                Body::Handover { heir, .. } => format!("Handover {{ heir: {heir:?} }}"),
+                Body::Resignation { .. } => "Resignation".to_owned(),
+                Body::Handover { transfer_target, .. } => {
+                    format!("Handover {{ transfer target: {transfer_target:?} }}")
+                }
                 Body::Accepted { matched, epoch } => {
                     format!("Accepted {{ matched: {matched:?} }}{}", show_epoch(*epoch))
                 }

@@ -95,10 +95,10 @@ impl Run {
                 self.cluster.sync(to);
                 self.cluster.apply(to, usize::MAX);
             }
-            if let Some(heir) = self.leader_but(leader) {
+            if let Some(transfer_target) = self.leader_but(leader) {
                 self.token += 1;
                 let data = self.token.to_string();
-                self.cluster.propose(heir, self.token, data.as_bytes());
+                self.cluster.propose(transfer_target, self.token, data.as_bytes());
             }
             self.cluster.lease(leader);
             self.cluster.lease(to);

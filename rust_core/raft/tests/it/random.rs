@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use phantom_base::{LogIndex, OFFSET_MAX_MS, Random, SeededRandom};
-use phantom_raft::{Limits, RoleName, Room};
+use phantom_raft::{FreeSpace, Limits, RoleName};
 
 use crate::cluster::{Cluster, GROUP};
 
@@ -180,9 +180,9 @@ impl Chaos {
         let (prevote, peer) = (!self.random.one_in(4), self.any_node());
         match self.random.below(9) {
             8 => {
-                let rooms = [Room::None, Room::Short, Room::Enough];
-                let drawn = rooms[self.random.below(3) as usize];
-                self.cluster.machine(n).set_room(drawn);
+                let free_spaces = [FreeSpace::None, FreeSpace::Short, FreeSpace::Enough];
+                let drawn = free_spaces[self.random.below(3) as usize];
+                self.cluster.machine(n).set_space(drawn);
             }
             0 if self.random.one_in(2) => drop(self.cluster.machine(n).leave(now, GROUP)),
             0 => drop(self.cluster.machine(n).step_down(now, GROUP)),
@@ -208,7 +208,7 @@ impl Chaos {
             if !self.cluster.is_up(n) {
                 self.cluster.start(n, self.flushed[n as usize - 1]);
             }
-            self.cluster.machine(n).set_room(Room::Enough);
+            self.cluster.machine(n).set_space(FreeSpace::Enough);
         }
         self.token += 1;
         let data = format!("last {}", self.token);

@@ -4,8 +4,8 @@ use phantom_base::{
     GroupId, LogIndex, Lsn, NodeId, ReplicaId, SeededRandom, Term, Timestamp, marks,
 };
 use phantom_raft::{
-    BarrierOutcome, Body, Entry, Event, Identity, Limits, Machine, Member, Message, Outcome,
-    Parcel, Position, Refused, Restored, RoleName, Room, SupportState,
+    BarrierOutcome, Body, Entry, Event, FreeSpace, Identity, Limits, Machine, Member, Message,
+    Outcome, Parcel, Position, Refused, Restored, RoleName, SupportState,
 };
 
 use crate::cluster::{Cluster, FakeLog, GROUP};
@@ -120,8 +120,8 @@ fn stopping_answers_everything_that_waits() {
     assert_eq!(ready.done.len(), 1);
     assert_eq!(ready.done[0].outcome, Outcome::Unknown);
     assert_eq!(ready.barriers.len(), 1);
-    let farewell = |(_, parcel): &(NodeId, Parcel)| matches!(parcel, Parcel::Group(message) if matches!(message.body, Body::Farewell { .. }));
-    assert_eq!(ready.messages.iter().filter(|m| farewell(m)).count(), 2);
+    let resignation = |(_, parcel): &(NodeId, Parcel)| matches!(parcel, Parcel::Group(message) if matches!(message.body, Body::Resignation { .. }));
+    assert_eq!(ready.messages.iter().filter(|m| resignation(m)).count(), 2);
 }
 
 /// A campaign may begin before the node's own timer says that the leader is silent.
@@ -185,13 +185,13 @@ fn messages_of_another_replica_change_nothing() {
     marks::reset();
     let (old, new) = (ReplicaId(2), ReplicaId(7));
     for (from, to) in [(ReplicaId(1), new), (new, old), (ReplicaId(3), old), (old, old)] {
-        let body = Body::Farewell { served: Timestamp::MIN };
+        let body = Body::Resignation { served: Timestamp::MIN };
         let message = Message { gid: GROUP, from, to, term: Term(99), body };
         let taken = cluster.machine(2).step(now, NodeId(1), Parcel::Group(message));
         assert_eq!(taken, Ok(()));
     }
     assert_eq!(marks::count("message_of_another_replica_dropped"), 4);
-    let body = Body::Farewell { served: Timestamp::MIN };
+    let body = Body::Resignation { served: Timestamp::MIN };
     let (from, to) = (ReplicaId(1), ReplicaId(2));
     let message = Message { gid: GroupId(9), from, to, term: Term(99), body };
     assert_eq!(cluster.machine(2).step(now, NodeId(1), Parcel::Group(message)), Ok(()));
@@ -259,14 +259,16 @@ fn all_groups_share_one_heartbeat_to_a_peer() {
 
 #[test]
 fn a_removal_is_proposed_where_a_majority_that_misses_nothing_has_its_reserve() {
-    use Room::{Enough, None, Scarce, Short};
-    let fill = |cluster: &mut Cluster, rooms: [Room; 3]| {
-        (1..=3).zip(rooms).for_each(|(n, room)| cluster.machine(n).set_room(room));
+    use FreeSpace::{Enough, None, Scarce, Short};
+    let fill = |cluster: &mut Cluster, free_spaces: [FreeSpace; 3]| {
+        (1..=3)
+            .zip(free_spaces)
+            .for_each(|(n, free_space)| cluster.machine(n).set_space(free_space));
         cluster.now += 200_000_000;
         (1..=3).for_each(|n| cluster.tick(n));
         cluster.settle(&[3]);
     };
-    for (rooms, is_taken) in [
+    for (free_spaces, is_taken) in [
         ([Short, Short, Short], true),
         ([Enough, Short, None], true),
         ([Short, Scarce, None], false),
@@ -278,10 +280,10 @@ fn a_removal_is_proposed_where_a_majority_that_misses_nothing_has_its_reserve() 
         fill(&mut cluster, [Enough, Enough, Short]);
         assert!(cluster.propose(1, 1, b"missed"));
         cluster.settle(&[]);
-        fill(&mut cluster, rooms);
-        assert_eq!(propose(&mut cluster, 1, 1), Err(Refused::DiskFull), "{rooms:?}");
+        fill(&mut cluster, free_spaces);
+        assert_eq!(propose(&mut cluster, 1, 1), Err(Refused::DiskFull), "{free_spaces:?}");
         let now = cluster.now;
         let answer = cluster.machine(1).propose_removal(now, GROUP, *b"delete", 2);
-        assert_eq!(answer.is_ok(), is_taken, "{rooms:?}: {answer:?}");
+        assert_eq!(answer.is_ok(), is_taken, "{free_spaces:?}: {answer:?}");
     }
 }

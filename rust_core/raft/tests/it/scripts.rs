@@ -16,7 +16,8 @@
 //! large n BYTES               proposes an entry of that size
 //! clocks                      machines are told the time; ahead n MS lets a clock step forward
 //! lease n                     a read by lease; silent n yes|no: its disk is late, it asks nobody
-//! room n none|short|enough    its free space level; `heirs n` shows the transfer targets
+//! free_space n none|short|enough
+//! transfer_targets n          shows them
 //! ```
 
 use std::fmt::Write as _;
@@ -24,7 +25,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::{LogIndex, NodeId, ReplicaId, Term};
-use phantom_raft::{Entry, HardState, Limits, LogRecord, Room};
+use phantom_raft::{Entry, FreeSpace, HardState, Limits, LogRecord};
 
 use crate::cluster::{Cluster, GROUP, show_record};
 
@@ -44,12 +45,12 @@ fn limits() -> Limits {
     }
 }
 
-fn room(word: &str) -> Room {
+fn free_space(word: &str) -> FreeSpace {
     match word {
-        "none" => Room::None,
-        "short" => Room::Short,
-        "enough" => Room::Enough,
-        other => panic!("{other} is no room"),
+        "none" => FreeSpace::None,
+        "short" => FreeSpace::Short,
+        "enough" => FreeSpace::Enough,
+        other => panic!("{other} is no space"),
     }
 }
 
@@ -111,8 +112,8 @@ impl Script {
             "ahead" => self.cluster.node(number(1)).ahead_ms = u64::from(number(2)),
             "silent" => self.cluster.machine(number(1)).set_silent(words[2] == "yes"),
             "lease" => self.print_lease(number(1)),
-            "room" => self.cluster.machine(number(1)).set_room(room(words[2])),
-            "heirs" => self.print_heirs(number(1)),
+            "free_space" => self.cluster.machine(number(1)).set_space(free_space(words[2])),
+            "transfer_targets" => self.print_transfer_targets(number(1)),
             "status" => self.print_status(number(1)),
             "show" => {
                 let log = &self.cluster.node(number(1)).log;
@@ -143,18 +144,19 @@ impl Script {
                 (_, true) => "replicates",
                 _ => "probes",
             };
-            let short = if m.short_of_room { ":short" } else { "" };
+            let short = if m.short_of_space { ":short" } else { "" };
             write!(line, " {}:{}:{state}{short}", m.node, m.matched).expect("a string");
         }
         self.cluster.seen.lines.push(line);
     }
 
-    fn print_heirs(&mut self, n: u32) {
+    fn print_transfer_targets(&mut self, n: u32) {
         let (now, machine) = (self.cluster.now, self.cluster.machine(n));
-        let (has, may) = (machine.has_heir(now, GROUP), machine.may_hand_over(now, GROUP));
-        let unknown = machine.awaits_room(now, GROUP);
-        let unknown = if unknown { ", awaits word of room" } else { "" };
-        let line = format!("n{n} has an heir: {has}, may hand over: {may}{unknown}");
+        let (has, may) =
+            (machine.has_transfer_target(now, GROUP), machine.may_hand_over(now, GROUP));
+        let unknown = machine.awaits_space(now, GROUP);
+        let unknown = if unknown { ", awaits word of space" } else { "" };
+        let line = format!("n{n} has a transfer target: {has}, may hand over: {may}{unknown}");
         self.cluster.seen.lines.push(line);
     }
 
@@ -182,13 +184,13 @@ impl Script {
         log.sync();
     }
 
-    fn deliver(&mut self, verb: &str, link: &str, count: Option<&&str>) {
+    fn deliver(&mut self, command: &str, link: &str, count: Option<&&str>) {
         let (from, to) = link.split_once("->").expect("a->b");
         let (from, to) = (from.parse().expect("a node"), to.parse().expect("a node"));
         let waiting = self.cluster.links.entry((from, to)).or_default().len();
         let count = count.map_or(waiting, |c| c.parse().expect("a count"));
         for _ in 0..count {
-            if verb == "drop" {
+            if command == "drop" {
                 self.cluster.links.entry((from, to)).or_default().pop_front();
             } else {
                 self.cluster.deliver(from, to, 0);

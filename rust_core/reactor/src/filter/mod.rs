@@ -10,23 +10,23 @@
 //!   encrypted input (CVE-2021-23214).
 //!
 //! ```text
-//! knock          protocol detection from a client's first bytes
-//! tls            one encrypted connection
-//! certificates   TLS configurations from a node's files
-//! identity       the identity in a certificate
+//! detector      protocol detection from a client's first bytes
+//! tls           one encrypted connection
+//! certificates  TLS configurations from a node's files
+//! identity      the identity in a certificate
 //! ```
 
 mod certificates;
+mod detector;
 mod identity;
-mod knock;
 mod tls;
 
 use std::io;
 use std::sync::Arc;
 
 pub use certificates::{Certificates, Pem};
+use detector::{ProtocolDetector, Said};
 pub use identity::Identity;
-use knock::{Knock, Said};
 use rustls::AlertDescription;
 pub use tls::Tls;
 
@@ -37,20 +37,20 @@ pub enum Filter {
     #[default]
     Plain,
     /// Protocol detection: the client has not yet shown whether it uses TLS.
-    Knock(Knock),
+    ProtocolDetector(ProtocolDetector),
     /// TLS, possibly still in its handshake.
     Tls(Box<Tls>),
 }
 
 impl Filter {
     /// A filter for a PostgreSQL client, which may or may not choose TLS.
-    pub fn knock(certificates: &Arc<Certificates>) -> Self {
-        Self::Knock(Knock::new(certificates))
+    pub fn detector(certificates: &Arc<Certificates>) -> Self {
+        Self::ProtocolDetector(ProtocolDetector::new(certificates))
     }
 
     /// A filter for an HTTP client, which uses TLS from its first byte or not at all.
     pub fn http(certificates: &Arc<Certificates>) -> Self {
-        Self::Knock(Knock::http(certificates))
+        Self::ProtocolDetector(ProtocolDetector::http(certificates))
     }
 
     /// A connection that is encrypted from its first byte.
@@ -74,7 +74,7 @@ impl Filter {
     pub fn is_shaking_hands(&self) -> bool {
         match self {
             Self::Plain => false,
-            Self::Knock(_) => true,
+            Self::ProtocolDetector(_) => true,
             Self::Tls(tls) => tls.is_shaking_hands(),
         }
     }
@@ -103,7 +103,7 @@ impl Filter {
     pub fn encryption(&self) -> Option<&Tls> {
         match self {
             Self::Tls(tls) => Some(tls),
-            Self::Plain | Self::Knock(_) => None,
+            Self::Plain | Self::ProtocolDetector(_) => None,
         }
     }
 
@@ -121,7 +121,7 @@ impl Filter {
         match self {
             Self::Plain => plain.extend_from_slice(wire),
             Self::Tls(tls) => tls.receive(wire, plain, wire_out)?,
-            Self::Knock(knock) => match knock.hear(wire) {
+            Self::ProtocolDetector(detector) => match detector.hear(wire) {
                 Said::Nothing => {}
                 Said::Question(question) => plain.extend_from_slice(&question),
                 Said::Plain(bytes) => {
@@ -159,7 +159,7 @@ impl Filter {
     /// Converts outgoing plaintext to wire bytes.
     pub fn say(&mut self, plain: &[u8], wire_out: &mut Vec<u8>) {
         match self {
-            Self::Plain | Self::Knock(_) => wire_out.extend_from_slice(plain),
+            Self::Plain | Self::ProtocolDetector(_) => wire_out.extend_from_slice(plain),
             Self::Tls(tls) => tls.say(plain, wire_out),
         }
     }

@@ -198,7 +198,7 @@ fn a_node_of_another_cluster_under_the_same_authority_is_no_peer() {
 }
 
 #[test]
-fn plain_bytes_at_an_encrypted_door_are_refused() {
+fn plain_bytes_at_an_encrypted_listener_are_refused() {
     let two = node(&Authority::new(), "n2");
     let mut side = Side::new(Filter::tls(two.peer_side()));
     side.hear(b"\0\0\0\x08plain is what I speak");
@@ -256,13 +256,13 @@ fn a_client_asks_first_and_encrypts_then() {
     for versions in [V13, V12] {
         for (shown, name) in [(None, None), (Some(&alice), Some("alice"))] {
             for piece in [1, 3, 8, 1 << 20] {
-                let mut door = Side::new(Filter::knock(&own));
-                knock::SSL.chunks(piece).for_each(|bytes| door.hear(bytes));
-                assert_eq!(std::mem::take(&mut door.wire_out), b"S");
+                let mut listener = Side::new(Filter::detector(&own));
+                detector::SSL.chunks(piece).for_each(|bytes| listener.hear(bytes));
+                assert_eq!(std::mem::take(&mut listener.wire_out), b"S");
                 let mut side = Side::new(Filter::tls(client(&alice, shown, versions, &[])));
                 side.say(b"startup");
-                carry(&mut side, &mut door, piece);
-                assert_eq!((door.plain.as_slice(), door.other()), (&b"startup"[..], name));
+                carry(&mut side, &mut listener, piece);
+                assert_eq!((listener.plain.as_slice(), listener.other()), (&b"startup"[..], name));
             }
         }
     }
@@ -280,12 +280,12 @@ fn a_client_may_encrypt_at_once_if_it_names_the_protocol() {
         (&[b"h2"], false),
     ];
     for (named, opens) in protocols {
-        let mut door = Side::new(Filter::knock(&own));
+        let mut listener = Side::new(Filter::detector(&own));
         let mut side = Side::new(Filter::tls(client(&pem, None, V13, named)));
         side.say(b"startup");
-        carry(&mut side, &mut door, 1);
-        assert_eq!((door.is_open(), door.error.is_none()), (opens, opens), "{named:?}");
-        assert_eq!(door.plain, if opens { &b"startup"[..] } else { b"" });
+        carry(&mut side, &mut listener, 1);
+        assert_eq!((listener.is_open(), listener.error.is_none()), (opens, opens), "{named:?}");
+        assert_eq!(listener.plain, if opens { &b"startup"[..] } else { b"" });
     }
 }
 
@@ -299,13 +299,13 @@ fn a_client_with_a_bad_certificate_is_refused() {
     let nameless = authority.sign(&Wanted { name: "", ..Wanted::client("") });
     for bad in [foreign, late, nameless] {
         for versions in [V13, V12] {
-            let mut door = Side::new(Filter::knock(&own));
-            door.hear(&knock::SSL);
-            door.wire_out.clear();
+            let mut listener = Side::new(Filter::detector(&own));
+            listener.hear(&detector::SSL);
+            listener.wire_out.clear();
             let mut side = Side::new(Filter::tls(client(&good, Some(&bad), versions, &[])));
             side.say(b"startup");
-            carry(&mut side, &mut door, 1 << 20);
-            assert!(door.error.is_some() && door.plain.is_empty());
+            carry(&mut side, &mut listener, 1 << 20);
+            assert!(listener.error.is_some() && listener.plain.is_empty());
         }
     }
 }
@@ -317,13 +317,13 @@ fn what_is_plain_goes_on_as_it_came() {
     let cancel = b"\0\0\0\x10\x04\xd2\x16\x2e\0\0\0\x01\0\0\0\x02";
     // If bytes follow the request, the client did not wait for the reply, and the session refuses
     // it.
-    let hasty = [&knock::SSL[..], startup].concat();
+    let hasty = [&detector::SSL[..], startup].concat();
     for said in [&startup[..], cancel, &hasty] {
         for piece in [9, 100] {
-            let mut door = Side::new(Filter::knock(&own));
-            said.chunks(piece).for_each(|bytes| door.hear(bytes));
-            assert_eq!(door.plain, said);
-            assert!(door.wire_out.is_empty() && door.filter.is_plain());
+            let mut listener = Side::new(Filter::detector(&own));
+            said.chunks(piece).for_each(|bytes| listener.hear(bytes));
+            assert_eq!(listener.plain, said);
+            assert!(listener.wire_out.is_empty() && listener.filter.is_plain());
         }
     }
 }
@@ -331,23 +331,23 @@ fn what_is_plain_goes_on_as_it_came() {
 #[test]
 fn a_client_that_was_declined_another_encryption_may_have_this_one() {
     let own = node(&Authority::new(), "n1");
-    let mut door = Side::new(Filter::knock(&own));
-    door.hear(&knock::GSS[..5]);
-    assert!(door.plain.is_empty());
-    door.hear(&knock::GSS[5..]);
-    assert_eq!(std::mem::take(&mut door.plain), knock::GSS);
-    door.say(b"N");
-    assert_eq!(std::mem::take(&mut door.wire_out), b"N");
-    door.hear(&knock::SSL);
-    assert_eq!(door.wire_out, b"S");
+    let mut listener = Side::new(Filter::detector(&own));
+    listener.hear(&detector::GSS[..5]);
+    assert!(listener.plain.is_empty());
+    listener.hear(&detector::GSS[5..]);
+    assert_eq!(std::mem::take(&mut listener.plain), detector::GSS);
+    listener.say(b"N");
+    assert_eq!(std::mem::take(&mut listener.wire_out), b"N");
+    listener.hear(&detector::SSL);
+    assert_eq!(listener.wire_out, b"S");
 }
 
 #[test]
 fn plain_bytes_behind_the_question_are_never_read_as_encrypted() {
     let own = node(&Authority::new(), "n1");
-    let mut door = Side::new(Filter::knock(&own));
-    door.hear(&knock::SSL);
-    door.wire_out.clear();
-    door.hear(b"\0\0\0\x13\0\x03\0\0user\0alice\0\0");
-    assert!(door.error.is_some() && door.plain.is_empty());
+    let mut listener = Side::new(Filter::detector(&own));
+    listener.hear(&detector::SSL);
+    listener.wire_out.clear();
+    listener.hear(b"\0\0\0\x13\0\x03\0\0user\0alice\0\0");
+    assert!(listener.error.is_some() && listener.plain.is_empty());
 }

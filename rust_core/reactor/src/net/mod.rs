@@ -4,13 +4,13 @@
 //! next event comes when its state changes.
 //!
 //! ```text
-//! real    operating system sockets; the only file that names `mio`
-//! carrier the sender thread
-//! sim     an in-process network with seeded delays, short writes, partitions and resets
+//! real           operating system sockets; the only file that names `mio`
+//! sender_thread  sends responses while the reactor produces more
+//! sim            an in-process network with seeded delays, short writes, partitions and resets
 //! ```
 
-mod carrier;
 pub mod real;
+mod sender_thread;
 pub mod sim;
 
 use std::io;

@@ -13,7 +13,7 @@ use mio::{Events, Interest, Poll, Token};
 use phantom_base::Spawner;
 use rustix::net::sockopt;
 
-use super::carrier::Carrier;
+use super::sender_thread::SenderThread;
 use super::{ConnId, ListenerId, Net, Ready};
 use crate::slots::Slots;
 
@@ -27,7 +27,7 @@ const KEEPALIVE_PROBES: u32 = 3;
 const NO_TIME: Option<Duration> = Some(Duration::ZERO);
 
 /// The token of all wakers.
-const BELL: Token = Token(usize::MAX);
+const WAKER: Token = Token(usize::MAX);
 /// Listeners are counted down from here, connections up from 0.
 const LISTENERS: usize = usize::MAX / 2;
 
@@ -95,7 +95,7 @@ pub struct RealNet {
     events: Events,
     listeners: Vec<Option<Listener>>,
     sockets: Slots<Conn>,
-    carrier: Carrier,
+    sender_thread: SenderThread,
 }
 
 impl RealNet {
@@ -109,9 +109,9 @@ impl RealNet {
             events: Events::with_capacity(EVENTS),
             listeners: Vec::new(),
             sockets: Slots::default(),
-            carrier: Carrier::new(spawner)?,
+            sender_thread: SenderThread::new(spawner)?,
         };
-        net.watch(net.carrier.bell().fd().expect("it was made with one"))?;
+        net.watch(net.sender_thread.waker().fd().expect("it was made with one"))?;
         Ok(net)
     }
 
@@ -120,9 +120,9 @@ impl RealNet {
     ///
     /// # Errors
     /// Those of the operating system.
-    pub fn watch(&self, bell: BorrowedFd<'_>) -> io::Result<()> {
-        let fd: RawFd = bell.as_raw_fd();
-        self.poll.registry().register(&mut SourceFd(&fd), BELL, Interest::READABLE)
+    pub fn watch(&self, waker: BorrowedFd<'_>) -> io::Result<()> {
+        let fd: RawFd = waker.as_raw_fd();
+        self.poll.registry().register(&mut SourceFd(&fd), WAKER, Interest::READABLE)
     }
 
     /// Registers a listening TCP or Unix socket.
@@ -130,7 +130,7 @@ impl RealNet {
     /// # Errors
     /// Those of the operating system; `InvalidInput` for any other kind of socket.
     pub fn listen(&mut self, socket: OwnedFd) -> io::Result<ListenerId> {
-        let id = ListenerId(u32::try_from(self.listeners.len()).expect("a handful of doors"));
+        let id = ListenerId(u32::try_from(self.listeners.len()).expect("a handful of listeners"));
         rustix::io::ioctl_fionbio(&socket, true)?;
         let domain = sockopt::socket_domain(&socket)?;
         let mut listener = if domain == rustix::net::AddressFamily::UNIX {
@@ -150,7 +150,7 @@ impl RealNet {
 
     /// Ends the turn; returns whether it produced responses for clients.
     pub fn end_turn(&mut self) -> bool {
-        self.carrier.end_turn() > 0
+        self.sender_thread.end_turn() > 0
     }
 
     /// Waits up to `at_most` for readiness events. A waker ends the wait without an event.
@@ -158,12 +158,12 @@ impl RealNet {
     /// # Errors
     /// Those of the operating system.
     pub fn wait(&mut self, at_most: Option<Duration>, into: &mut Vec<Ready>) -> io::Result<()> {
-        let lies = at_most != Some(Duration::ZERO) && self.carrier.bell().lie_down();
+        let lies = at_most != Some(Duration::ZERO) && self.sender_thread.waker().lie_down();
         let polled = self.poll.poll(&mut self.events, if lies { at_most } else { NO_TIME });
         if lies {
-            self.carrier.bell().get_up();
+            self.sender_thread.waker().get_up();
         }
-        for (conn, rest) in self.carrier.sent() {
+        for (conn, rest) in self.sender_thread.sent() {
             if let Some(found) = self.sockets.get_mut(conn) {
                 found.rest = rest;
                 into.push(Ready::Sent(conn));
@@ -175,7 +175,7 @@ impl RealNet {
         }
         for event in &self.events {
             let token = event.token();
-            if token == BELL {
+            if token == WAKER {
                 continue;
             }
             if token.0 >= LISTENERS {
@@ -261,7 +261,7 @@ impl Net for RealNet {
 
     fn hand_over(&mut self, conn: ConnId, bytes: Vec<u8>) -> Result<(), Vec<u8>> {
         let Some(Conn { socket, .. }) = self.sockets.get(conn) else { return Err(bytes) };
-        self.carrier.take(conn, socket, bytes)
+        self.sender_thread.take(conn, socket, bytes)
     }
 
     fn take_back(&mut self, conn: ConnId) -> Vec<u8> {

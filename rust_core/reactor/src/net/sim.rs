@@ -226,7 +226,7 @@ impl Fabric {
     fn arrive(&mut self, line: usize, side: usize, packet: Packet) {
         let reader = self.end_of(line, 1 - side);
         if let Packet::Open(port) = packet {
-            return self.knock(line, reader.0, port);
+            return self.detector(line, reader.0, port);
         }
         let entry = self.lines.get(&line).expect("it has a packet").entry;
         let is_outside = side == 0 && entry == Entry::Waiting;
@@ -259,7 +259,7 @@ impl Fabric {
     }
 
     /// Handles a connection request for a host's port.
-    fn knock(&mut self, line: usize, host: usize, port: u16) {
+    fn detector(&mut self, line: usize, host: usize, port: u16) {
         let listeners = &mut self.hosts[host].listeners;
         let open =
             listeners.iter_mut().position(|it| it.as_ref().is_some_and(|it| it.port == port));
@@ -479,13 +479,13 @@ impl Fabric {
         if found.was_reset {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        let room = WAY_BYTES - found.ways[side].held;
+        let free_space = WAY_BYTES - found.ways[side].held;
         let is_open = found.is_open || side == 1;
-        if room == 0 || !is_open {
+        if free_space == 0 || !is_open {
             found.ways[side].is_blocked = true;
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let taken = self.some_of(room.min(from.len()));
+        let taken = self.some_of(free_space.min(from.len()));
         self.lines.get_mut(&line).expect("seen above").ways[side].held += taken;
         self.send(line, side, Packet::Bytes(from[..taken].to_vec()));
         Ok(taken)

@@ -96,7 +96,7 @@ fn run(seed: u64) -> u64 {
     all.into_iter().map(|asking| asking.client).chain(passing).for_each(Client::close);
     cluster.until("nothing is held", |cluster| {
         (0..3).all(|n| {
-            let (_, sessions, links) = cluster.up(n).doors.counts();
+            let (_, sessions, links) = cluster.up(n).connections.counts();
             let counted = cluster.counter(n, "sessions") + cluster.counter(n, "flows");
             sessions == 0 && counted == 0 && links == 2
         })

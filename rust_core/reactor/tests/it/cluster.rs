@@ -21,9 +21,9 @@ use phantom_node::core::NodeCore;
 use phantom_node::replication::{Formation, FormedMember, form};
 use phantom_node::runtime::Runtime;
 use phantom_node::runtime::real::RealSpawner;
-use phantom_reactor::doors::{Doors, Kind, Limits};
+use phantom_reactor::connections::{Connections, Kind, Limits};
 use phantom_reactor::net::sim::{SimNet, SimSockets, SimTrouble};
-use phantom_reactor::traffic::{Event, Verb};
+use phantom_reactor::traffic::{Command, Event};
 use phantom_vfs::{Crash, FaultScript, SimFs, Vfs};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -67,10 +67,10 @@ impl Plan {
 
 /// What runs on a machine from its start to its end.
 pub struct Up {
-    pub doors: Doors,
+    pub connections: Connections,
     runtime: Arc<Runtime>,
     control: Control,
-    verbs: Vec<Verb>,
+    commands: Vec<Command>,
     /// When the next turn comes at the latest.
     wakes_at: Nanos,
     /// Ends of writes of system rows, by token.
@@ -242,11 +242,11 @@ impl Cluster {
     }
 
     pub fn core(&mut self, n: usize) -> &mut NodeCore {
-        self.up(n).doors.core().expect("it was attached")
+        self.up(n).connections.core().expect("it was attached")
     }
 
-    pub fn post(&mut self, n: usize, verb: Verb) {
-        self.up(n).verbs.push(verb);
+    pub fn post(&mut self, n: usize, command: Command) {
+        self.up(n).commands.push(command);
     }
 
     /// A token that nothing else has.
@@ -298,16 +298,16 @@ impl Cluster {
         let incarnation = core.replication().incarnation();
         let limits =
             Limits { clients_max: self.plan.slots, operators_max: self.plan.slots, ..self.limits };
-        let mut doors = Doors::new(limits);
-        doors.add_door(node.sockets.listen(PG), Kind::Clients);
-        doors.add_door(node.sockets.listen(PEER), Kind::Peers);
-        doors.add_door(node.sockets.listen(ADMIN), Kind::Operators);
-        doors.attach(core);
+        let mut connections = Connections::new(limits);
+        connections.add_listener(node.sockets.listen(PG), Kind::Clients);
+        connections.add_listener(node.sockets.listen(PEER), Kind::Peers);
+        connections.add_listener(node.sockets.listen(ADMIN), Kind::Operators);
+        connections.attach(core);
         let control = Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
         let groups = shards::sets(self.shards).map(shards::group_of);
-        let verbs = groups.map(Verb::AddGroup).chain([Verb::OpenClients]).collect();
+        let commands = groups.map(Command::AddGroup).chain([Command::OpenClients]).collect();
         let (wakes_at, written) = (now, Map::new());
-        node.up = Some(Up { doors, runtime, control, verbs, wakes_at, written });
+        node.up = Some(Up { connections, runtime, control, commands, wakes_at, written });
         Ok(())
     }
 
@@ -355,7 +355,7 @@ impl Cluster {
     pub fn stop(&mut self, n: usize) -> Result<(), Error> {
         let mut up = self.nodes[n].up.take().expect("it runs");
         self.net.crash(n, true);
-        up.doors.detach().expect("it has a core").close(std::time::Duration::ZERO)
+        up.connections.detach().expect("it has a core").close(std::time::Duration::ZERO)
     }
 
     /// Ends a node as SIGTERM does, or as its disk does if that fails.
@@ -394,44 +394,44 @@ impl Cluster {
         let Some(up) = up else { return Ok(()) };
         // A machine's own time may have run ahead.
         let at = clock.monotonic_ns();
-        let core = up.doors.core().expect("it was attached");
+        let core = up.connections.core().expect("it was attached");
         let pending = core.replication().engine().log().pace(at).pending;
         up.runtime.let_log_wait(now < *hangs_until || (1..*sync_ns).contains(&pending));
         up.runtime.let_sql_wait(now < *sql_waits_until);
         let worked = (0..items).take_while(|_| up.runtime.step()).count() > 0;
-        up.control.look(at, &mut up.verbs);
+        up.control.look(at, &mut up.commands);
         if has_coordinator {
-            up.verbs.append(&mut up.control.transactions.verbs);
+            up.commands.append(&mut up.control.transactions.commands);
         }
         let ready = sockets.take_ready();
-        if !worked && ready.is_empty() && up.verbs.is_empty() && at < up.wakes_at {
+        if !worked && ready.is_empty() && up.commands.is_empty() && at < up.wakes_at {
             return Ok(());
         }
         // One that was paused has heard nothing yet.
         self.primaries.ask(*id, core);
-        let verbs = std::mem::take(&mut up.verbs);
-        let turn = up.doors.turn(sockets, &ready, verbs, at)?;
+        let commands = std::mem::take(&mut up.commands);
+        let turn = up.connections.turn(sockets, &ready, commands, at)?;
         let mut sleep_ns = turn.sleep_ns;
         if sleep_ns > 0 && !sockets.has_ready() {
-            let again = up.doors.turn(sockets, &[], Vec::new(), at)?;
+            let again = up.connections.turn(sockets, &[], Vec::new(), at)?;
             assert!(!again.moved, "{id} sleeps for {sleep_ns} ns over work");
             sleep_ns = again.sleep_ns;
         }
         up.wakes_at = at.saturating_add(sleep_ns);
-        let core = up.doors.core().expect("it was attached");
+        let core = up.connections.core().expect("it was attached");
         self.primaries.ask(*id, core);
         let broken = core.replication().check();
         assert!(broken.is_empty(), "{broken:#?}");
         let is_full = core.replication().disk().is_short();
-        let events = up.doors.take_events();
+        let events = up.connections.take_events();
         for event in &events {
-            self.heed(n, at, event, is_full);
+            self.on_event(n, at, event, is_full);
         }
         self.nodes[n].told.extend(events);
         Ok(())
     }
 
-    fn heed(&mut self, n: usize, at: Nanos, event: &Event, is_full: bool) {
+    fn on_event(&mut self, n: usize, at: Nanos, event: &Event, is_full: bool) {
         match event {
             Event::Core(event) => self.note(event),
             Event::LinkUp(peer, _) => {
@@ -458,7 +458,7 @@ impl Cluster {
             up.written.insert(*token, outcome.clone());
         }
         if !(keeps_plans && matches!(event, Event::Session(..))) {
-            up.control.decide(at, event, is_full, &mut up.verbs);
+            up.control.decide(at, event, is_full, &mut up.commands);
             if let Some(group) = keeps_elections {
                 up.control.let_be(group);
             }
@@ -524,7 +524,7 @@ impl Cluster {
 
     fn keep_now(&mut self, (from, to, stream): (usize, usize, u8), is_kept: bool) {
         let peer = self.nodes[to].id;
-        if let Some(conn) = self.up(from).doors.stream(peer, stream) {
+        if let Some(conn) = self.up(from).connections.stream(peer, stream) {
             self.net.keep(from, conn, is_kept);
         }
     }
@@ -533,7 +533,7 @@ impl Cluster {
     pub fn are_linked(&mut self, a: usize, b: usize) -> bool {
         [(a, b), (b, a)].into_iter().all(|(n, other)| {
             let peer = self.nodes[other].id;
-            self.nodes[n].up.as_ref().is_some_and(|up| up.doors.stream(peer, 0).is_some())
+            self.nodes[n].up.as_ref().is_some_and(|up| up.connections.stream(peer, 0).is_some())
         })
     }
 

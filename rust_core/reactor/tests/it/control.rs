@@ -9,7 +9,7 @@ use phantom_node::FEATURES;
 use phantom_node::link::STREAMS;
 use phantom_reactor::net::ConnId;
 use phantom_reactor::net::sim::address;
-use phantom_reactor::traffic::{Event, LinkName, Peer, Verb};
+use phantom_reactor::traffic::{Command, Event, LinkName, Peer};
 
 use crate::cluster::{MS, PEER};
 use crate::schema::Changes;
@@ -50,11 +50,11 @@ impl Hello {
     }
 
     /// Takes a connection for a stream of the link with who has said this.
-    fn adopt(self, conn: ConnId, message: Option<Vec<u8>>) -> Verb {
+    fn adopt(self, conn: ConnId, message: Option<Vec<u8>>) -> Command {
         let Self { node, incarnation, link, stream } = self;
         let node = NodeId(node as u32 + 1);
         let peer = Peer { node, incarnation, features: FEATURES };
-        Verb::Adopt { conn, peer, link, stream, message }
+        Command::Adopt { conn, peer, link, stream, message }
     }
 }
 
@@ -101,19 +101,19 @@ impl Control {
     }
 
     /// What is due by itself: dials and campaigns.
-    pub fn look(&mut self, now: Nanos, verbs: &mut Vec<Verb>) {
+    pub fn look(&mut self, now: Nanos, commands: &mut Vec<Command>) {
         let own = self.node;
         for peer in (0..self.nodes).filter(|peer| *peer != own) {
             let may_dial = self.linked[peer].is_none() && self.dialled[peer].is_none();
             if may_dial && now >= self.dial_at[peer] {
-                self.dial(peer, verbs);
+                self.dial(peer, commands);
             }
         }
         let due: Vec<_> =
             self.campaigns.iter().filter(|(_, at)| **at <= now).map(|(gid, _)| *gid).collect();
         if !due.is_empty() {
             self.campaigns.retain(|gid, _| !due.contains(gid));
-            verbs.push(Verb::Campaign(due));
+            commands.push(Command::Campaign(due));
         }
     }
 
@@ -127,7 +127,7 @@ impl Control {
         self.dial_at[peer] = now + REDIAL + self.random.below(REDIAL);
     }
 
-    fn dial(&mut self, peer: usize, verbs: &mut Vec<Verb>) {
+    fn dial(&mut self, peer: usize, commands: &mut Vec<Command>) {
         let (a, b) = (self.random.next_u64(), self.random.next_u64());
         let link = (u128::from(a) << 64 | u128::from(b)).to_be_bytes();
         self.dialled[peer] = Some(link);
@@ -137,12 +137,22 @@ impl Control {
             self.next_token += 1;
             let hello = Hello { node, incarnation, link, stream };
             self.dials.insert(token, (peer, hello));
-            verbs.push(Verb::Dial { token, to: address(peer, PEER), message: hello.encode() });
+            commands.push(Command::Dial {
+                token,
+                to: address(peer, PEER),
+                message: hello.encode(),
+            });
         }
     }
 
     /// Answers an event, if it wants an answer.
-    pub fn decide(&mut self, now: Nanos, event: &Event, is_full: bool, verbs: &mut Vec<Verb>) {
+    pub fn decide(
+        &mut self,
+        now: Nanos,
+        event: &Event,
+        is_full: bool,
+        commands: &mut Vec<Command>,
+    ) {
         self.transactions.on_event(now, event);
         match event {
             Event::ElectionDue(groups) => {
@@ -152,12 +162,12 @@ impl Control {
                     self.campaigns.entry(*group).or_insert(at);
                 }
             }
-            Event::First { conn, message, .. } => verbs.push(match Hello::decode(message) {
+            Event::First { conn, message, .. } => commands.push(match Hello::decode(message) {
                 Some(hello) => {
                     let Self { node, incarnation, .. } = *self;
                     hello.adopt(*conn, Some(Hello { node, incarnation, ..hello }.encode()))
                 }
-                None => Verb::Say(*conn, b"who?".to_vec()),
+                None => Command::Say(*conn, b"who?".to_vec()),
             }),
             Event::Answer { token, conn, message, .. } => {
                 // What is closed is told as a dial that failed.
@@ -166,7 +176,7 @@ impl Control {
                     let hello = Hello { link: said.link, stream: said.stream, ..hello };
                     Some(hello.adopt(*conn, None))
                 });
-                verbs.push(adopted.unwrap_or(Verb::Close(*conn)));
+                commands.push(adopted.unwrap_or(Command::Close(*conn)));
             }
             Event::DialFailed { token, .. } => {
                 if let Some((peer, hello)) = self.dials.remove(token) {
@@ -194,7 +204,7 @@ impl Control {
             Event::Session(session, event, kind, body) => {
                 let is_plan = *kind == "plan";
                 let answer = if is_plan { plan(body) } else { self.changes.decide(body) };
-                verbs.push(Verb::Resume(*session, *event, answer));
+                commands.push(Command::Resume(*session, *event, answer));
             }
             _ => {}
         }

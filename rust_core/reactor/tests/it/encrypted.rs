@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use phantom_base::sync::{AtomicU64, Ordering};
 use phantom_base::{Clock, GroupId, Nanos};
-use phantom_reactor::doors::Security;
+use phantom_reactor::connections::Security;
 use phantom_reactor::filter::{Certificates, Pem, Tls};
 use phantom_reactor::net::sim::SimTrouble;
 use phantom_reactor::traffic::Event;
@@ -52,17 +52,17 @@ fn node(authority: &Authority, n: usize) -> Security {
 fn cluster(plan: Plan, authority: &Authority) -> Cluster {
     let mut cluster = Cluster::running(plan);
     for n in 0..plan.nodes {
-        cluster.up(n).doors.secure(node(authority, n));
+        cluster.up(n).connections.secure(node(authority, n));
     }
     cluster
 }
 
 fn counts(cluster: &mut Cluster) -> (usize, usize, usize) {
-    cluster.up(0).doors.counts()
+    cluster.up(0).connections.counts()
 }
 
 fn links(cluster: &mut Cluster) -> Vec<usize> {
-    (0..cluster.nodes.len()).map(|n| cluster.up(n).doors.counts().2).collect()
+    (0..cluster.nodes.len()).map(|n| cluster.up(n).connections.counts().2).collect()
 }
 
 /// The client's side, with a certificate for `role`.
@@ -237,7 +237,7 @@ impl Clock for Ticking {
 fn handshakes_that_take_long_are_spread_over_more_turns() {
     let authority = Authority::new();
     let mut cluster = cluster(Plan::of(1), &authority);
-    cluster.up(0).doors.timed_by(Arc::new(Ticking(AtomicU64::new(0))));
+    cluster.up(0).connections.timed_by(Arc::new(Ticking(AtomicU64::new(0))));
     let mut clients: Vec<_> = (0..20).map(|_| Client::dial(&cluster, 0, PG)).collect();
     cluster.until("all are in", |cluster| counts(cluster).0 == 20);
     for client in &mut clients {
@@ -340,7 +340,7 @@ fn both_ends_of_a_handshake_that_failed_say_why() {
     ];
     for (what, security, of_it, of_us) in strange {
         let mut cluster = cluster(Plan::of(2), &authority);
-        cluster.up(1).doors.secure(security);
+        cluster.up(1).connections.secure(security);
         let (mut first, mut second) = (Vec::new(), Vec::new());
         cluster.until(what, |cluster| {
             first.extend(distrusted(cluster, 0));
@@ -381,7 +381,7 @@ fn a_client_is_the_role_of_its_certificate_where_it_is_not_trusted() {
     let authority = Authority::new();
     let mut cluster = cluster(Plan::of(1), &authority);
     let security = Security { distrusts_loopback: true, ..node(&authority, 0) };
-    cluster.up(0).doors.secure(security);
+    cluster.up(0).connections.secure(security);
     let not_allowed = Some("28000".to_owned());
     let asked = Some("its password is asked for".to_owned());
     let shown: [(Option<Wanted<'_>>, &Option<String>); 5] = [
@@ -400,7 +400,7 @@ fn a_client_is_the_role_of_its_certificate_where_it_is_not_trusted() {
     assert_eq!(heard(&mut cluster, plain), asked);
     // Where the node is told to be insecure all are let in, but for a certificate that says another.
     let security = Security { is_insecure: true, distrusts_loopback: true, ..node(&authority, 0) };
-    cluster.up(0).doors.secure(security);
+    cluster.up(0).connections.secure(security);
     let plain = Client::dial(&cluster, 0, PG);
     assert_eq!(heard(&mut cluster, plain), None);
     let alice = dial(&mut cluster, side(&authority, Some(&Wanted::client("alice")), &[]));
@@ -441,7 +441,7 @@ fn a_node_without_certificates_or_with_a_clients_is_linked_to_nobody() {
     let strange = [Security::default(), node(&Authority::new(), 1)];
     for security in strange {
         let mut cluster = cluster(Plan::of(3), &authority);
-        cluster.up(1).doors.secure(security);
+        cluster.up(1).connections.secure(security);
         cluster.until("the others are linked", |cluster| links(cluster) == [1, 0, 1]);
         cluster.steps(3_000);
         assert_eq!(links(&mut cluster), [1, 0, 1]);
@@ -463,7 +463,7 @@ fn links_of_nodes_with_certificates_that_finish_say_so() {
     let mut cluster = cluster(Plan::of(3), &authority);
     cluster.until("all are linked", |cluster| links(cluster) == [2, 2, 2]);
     (0..3).for_each(|n| drop(cluster.take_told(n)));
-    cluster.post(0, phantom_reactor::traffic::Verb::FinishLinks);
+    cluster.post(0, phantom_reactor::traffic::Command::FinishLinks);
     cluster.steps(100);
     let why = |event: &Event| match event {
         Event::LinkDown(_, _, why) => Some(why.clone()),

@@ -1,7 +1,7 @@
 //! What a pair of nodes may count on.
 
 use phantom_base::NodeId;
-use phantom_reactor::traffic::{Event, Peer, Verb};
+use phantom_reactor::traffic::{Command, Event, Peer};
 use phantom_vfs::Crash;
 
 use crate::client::{Client, query};
@@ -12,7 +12,7 @@ fn framed(message: &[u8]) -> Vec<u8> {
 }
 
 fn links(cluster: &mut Cluster) -> Vec<usize> {
-    (0..cluster.nodes.len()).map(|n| cluster.up(n).doors.counts().2).collect()
+    (0..cluster.nodes.len()).map(|n| cluster.up(n).connections.counts().2).collect()
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn a_peer_whose_power_went_is_linked_anew_when_it_is_back() {
     cluster.end(1, false, Crash::KeepAll);
     // Nobody hears of it: what is sent stays under way.
     cluster.steps(3_000);
-    assert_eq!(cluster.up(0).doors.counts().2, 2);
+    assert_eq!(cluster.up(0).connections.counts().2, 2);
     cluster.start(1);
     cluster.until("its links are new", |cluster| links(cluster) == [2, 2, 2]);
     cluster.steps(1_000);
@@ -57,7 +57,7 @@ fn a_peer_whose_power_went_is_linked_anew_when_it_is_back() {
 }
 
 #[test]
-fn a_stranger_at_the_peer_door_is_heard_once_and_not_for_long() {
+fn a_stranger_at_the_peer_listener_is_heard_once_and_not_for_long() {
     let mut cluster = Cluster::serving(Plan::of(1));
     let mut polite = Client::dial(&cluster, 0, PEER);
     polite.say(&framed(b"hello?"));
@@ -84,7 +84,7 @@ fn a_stranger_at_the_peer_door_is_heard_once_and_not_for_long() {
     assert!(silent.has_ended && slow.has_ended);
     silent.close();
     slow.close();
-    cluster.until("nothing is held", |cluster| cluster.up(0).doors.counts() == (0, 0, 0));
+    cluster.until("nothing is held", |cluster| cluster.up(0).connections.counts() == (0, 0, 0));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn half_a_link_is_no_link_and_the_same_stream_twice_is_refused() {
             _ => None,
         })
     };
-    let before = cluster.up(0).doors.counts();
+    let before = cluster.up(0).connections.counts();
     let mut wanted = Vec::new();
     for _ in 0..2 {
         let mut stranger = Client::dial(&cluster, 0, PEER);
@@ -114,22 +114,22 @@ fn half_a_link_is_no_link_and_the_same_stream_twice_is_refused() {
         let message = Some(b"welcome".to_vec());
         let peer = Peer { node: NodeId(2), incarnation: 9, features: 0 };
         let link = [9; 16];
-        cluster.post(0, Verb::Adopt { conn, peer, link, stream: 0, message });
+        cluster.post(0, Command::Adopt { conn, peer, link, stream: 0, message });
     }
     cluster.steps(6_000);
     for (stranger, _) in &mut wanted {
         stranger.pump();
     }
     assert!(wanted.iter().all(|(stranger, _)| stranger.has_ended), "neither makes a link");
-    assert_eq!(cluster.up(0).doors.counts(), before, "and the old one stays");
+    assert_eq!(cluster.up(0).connections.counts(), before, "and the old one stays");
 }
 
 #[test]
 fn links_that_finish_lose_nothing() {
     let mut cluster = Cluster::serving(Plan::of(3));
     cluster.take_told(0);
-    cluster.post(0, Verb::Control(NodeId(2), b"last words".to_vec()));
-    cluster.post(0, Verb::FinishLinks);
+    cluster.post(0, Command::Control(NodeId(2), b"last words".to_vec()));
+    cluster.post(0, Command::FinishLinks);
     cluster.take_told(1);
     let mut heard = false;
     cluster.until("its peers have hung up", |cluster| {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use minicbor::Decoder;
 use minicbor::data::Type;
-use phantom_reactor::traffic::{Event, Verb};
+use phantom_reactor::traffic::{Command, Event};
 
 use crate::cluster::{Cluster, MS};
 use crate::control::plan;
@@ -167,7 +167,7 @@ fn what_a_decision_takes_is_told_as_such() {
         _ => None,
     };
     let (session, number, plan) = cluster.take_told(0).iter().find_map(wanted).expect("a plan");
-    cluster.post(0, Verb::Resume(session, number, plan));
+    cluster.post(0, Command::Resume(session, number, plan));
     assert_eq!(answer(&mut cluster, &mut client), None);
     let told = one_told(&mut cluster);
     let decision: u64 = told["waited_ms.decision"].parse().unwrap();

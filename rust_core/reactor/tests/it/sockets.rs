@@ -15,9 +15,9 @@ use phantom_node::core::NodeCore;
 use phantom_node::replication::{Formation, FormedMember, form};
 use phantom_node::runtime::Runtime;
 use phantom_node::runtime::real::{RealClock, RealSpawner};
-use phantom_reactor::doors::{Kind, Limits, Security};
+use phantom_reactor::connections::{Kind, Limits, Security};
 use phantom_reactor::thread::{Listening, Reactor, World};
-use phantom_reactor::traffic::{Event, Verb};
+use phantom_reactor::traffic::{Command, Event};
 use phantom_vfs::{SimFs, Vfs};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
@@ -40,19 +40,19 @@ fn control(reactor: &Reactor) {
         let fd = reactor.wakefd();
         let timeout = Timespec { tv_sec: 1, tv_nsec: 0 };
         let _ = poll(&mut [PollFd::new(&fd, PollFlags::IN)], Some(&timeout));
-        let mut verbs = Vec::new();
+        let mut commands = Vec::new();
         for event in reactor.take_events(256) {
             match event {
-                Event::ElectionDue(groups) => verbs.push(Verb::Campaign(groups)),
+                Event::ElectionDue(groups) => commands.push(Command::Campaign(groups)),
                 Event::Session(session, event, "plan", body) => {
-                    verbs.push(Verb::Resume(session, event, plan(&body)));
+                    commands.push(Command::Resume(session, event, plan(&body)));
                 }
-                Event::First { conn, message, .. } => verbs.push(Verb::Say(conn, message)),
+                Event::First { conn, message, .. } => commands.push(Command::Say(conn, message)),
                 _ => {}
             }
         }
-        if !verbs.is_empty() {
-            reactor.post(verbs);
+        if !commands.is_empty() {
+            reactor.post(commands);
         }
         if reactor.end().is_some() {
             return;
@@ -71,7 +71,7 @@ fn serve(name: &str) -> Served {
     let (pg, peer) = [(), ()].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).into();
     let addresses = (pg.local_addr().unwrap(), peer.local_addr().unwrap());
     let listening = |socket: OwnedFd, kind| Listening { socket, kind };
-    let doors = vec![
+    let connections = vec![
         listening(pg.into(), Kind::Clients),
         listening(local.into(), Kind::Clients),
         listening(peer.into(), Kind::Peers),
@@ -83,7 +83,8 @@ fn serve(name: &str) -> Served {
         end_process: |error| panic!("{error:?}"),
     };
     let reactor =
-        Reactor::start(doors, Limits::default(), Security::default(), world, &RealSpawner).unwrap();
+        Reactor::start(connections, Limits::default(), Security::default(), world, &RealSpawner)
+            .unwrap();
     let runtime = Arc::new(Runtime::threads(Arc::new(RealSpawner), 2).unwrap());
     let settings = NodeSettings {
         memory_bytes: 16 << 20,
@@ -98,7 +99,7 @@ fn serve(name: &str) -> Served {
     let random = Box::new(SeededRandom::new(1));
     let core = NodeCore::open(fs, dir, &settings, Arc::clone(&runtime), clock, random).unwrap();
     reactor.attach(core, runtime);
-    reactor.post(vec![Verb::OpenClients]);
+    reactor.post(vec![Command::OpenClients]);
     let reactor = Arc::new(reactor);
     let controlled = Arc::clone(&reactor);
     RealSpawner.spawn("control", 0, Box::new(move || control(&controlled)));
@@ -202,7 +203,7 @@ fn many_clients_at_once_are_all_answered() {
 }
 
 #[test]
-fn a_message_at_the_peer_door_reaches_the_control_plane_and_its_answer_comes_back() {
+fn a_message_at_the_peer_listener_reaches_the_control_plane_and_its_answer_comes_back() {
     let served = serve("peers");
     let mut stream = TcpStream::connect(served.peer).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -221,7 +222,7 @@ fn an_idle_client_hears_of_a_drain() {
     let mut stream = served.connect();
     stream.write_all(&startup()).unwrap();
     until_ready(&mut stream);
-    served.reactor.post(vec![Verb::Drain(60_000_000_000)]);
+    served.reactor.post(vec![Command::Drain(60_000_000_000)]);
     let mut last = Vec::new();
     stream.read_to_end(&mut last).unwrap();
     assert!(String::from_utf8_lossy(&last).contains("C57P01\0"));

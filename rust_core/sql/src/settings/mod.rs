@@ -11,7 +11,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, Timestamp, sqlstate};
 use phantom_types::{BytesOutput, Dictionary, IntervalOutput, SessionFormat, TimeZone};
 
-mod asked;
+mod calls;
 mod constraints;
 mod encoding;
 mod freshness;
@@ -22,8 +22,8 @@ mod path;
 mod roles;
 mod value;
 
-pub use asked::{Fact, Wish};
-pub(crate) use asked::{RAW, is_asked};
+pub use calls::{Fact, Wish};
+pub(crate) use calls::{RAW, is_asked};
 pub use constraints::Constraints;
 pub use encoding::Encoding;
 pub use freshness::Freshness;

@@ -292,7 +292,7 @@ impl State {
         rustix::io::Errno::NOSPC.into()
     }
 
-    fn room(&self) -> u64 {
+    fn free_space(&self) -> u64 {
         self.budget.saturating_sub(self.disk.used)
     }
 
@@ -439,7 +439,7 @@ impl Vfs for SimFs {
 
     fn space(&self) -> io::Result<Space> {
         self.call(Op::Space, Target::path(Path::new("")), |state, _| {
-            Ok(Space { free: state.room(), total: state.budget })
+            Ok(Space { free: state.free_space(), total: state.budget })
         })
     }
 }
@@ -500,7 +500,7 @@ impl VfsFile for SimFile {
             state.fold_bytes(bytes);
             let limit = if let Pass::Short(n) = pass { n } else { usize::MAX };
             let len = state.disk.file(self.node)?.view.len() as u64;
-            let fits = (len + state.room()).saturating_sub(at) as usize;
+            let fits = (len + state.free_space()).saturating_sub(at) as usize;
             let n = bytes.len().min(limit).min(fits);
             if n == 0 && !bytes.is_empty() && limit > 0 {
                 return Err(state.full());
@@ -526,7 +526,9 @@ impl VfsFile for SimFile {
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.check_writable()?;
         self.fs.call(Op::SetLen, self.target(len, 0), |state, _| {
-            if len.saturating_sub(state.disk.file(self.node)?.view.len() as u64) > state.room() {
+            if len.saturating_sub(state.disk.file(self.node)?.view.len() as u64)
+                > state.free_space()
+            {
                 return Err(state.full());
             }
             state.disk.change_file(self.node, Change::SetLen(len))
@@ -543,7 +545,9 @@ impl VfsFile for SimFile {
         self.check_writable()?;
         self.fs.call(Op::Allocate, self.target(at, len), |state, _| {
             let end = at.checked_add(len).ok_or(io::ErrorKind::InvalidInput)?;
-            if end.saturating_sub(state.disk.file(self.node)?.view.len() as u64) > state.room() {
+            if end.saturating_sub(state.disk.file(self.node)?.view.len() as u64)
+                > state.free_space()
+            {
                 return Err(state.full());
             }
             state.disk.change_file(self.node, Change::Allocate { end })

@@ -100,9 +100,9 @@ fn a_full_disk_takes_what_fits_and_then_refuses() {
     assert!(!fs.was_full());
     assert_eq!(a.write_at(&[1; 8], 10).unwrap_err().kind(), io::ErrorKind::StorageFull);
     assert!(fs.was_full());
-    assert_eq!(a.write_at(&[2; 8], 0).unwrap(), 8, "overwriting needs no room");
+    assert_eq!(a.write_at(&[2; 8], 0).unwrap(), 8, "overwriting needs no space");
     fs.remove(Path::new("/a")).unwrap();
-    assert_eq!(fs.space().unwrap().free, 0, "an open file keeps its room");
+    assert_eq!(fs.space().unwrap().free, 0, "an open file keeps its space");
     drop(a);
     assert_eq!(fs.space().unwrap(), Space { free: 10, total: 10 });
 }

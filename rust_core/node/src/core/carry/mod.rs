@@ -8,7 +8,7 @@ mod shards;
 use phantom_base::{GroupId, Nanos, NodeId};
 use phantom_raft::{BarrierOutcome, Done, Event};
 
-use super::below::refusal;
+use super::adapters::refusal;
 use super::{NodeCore, Purpose};
 use crate::control;
 use crate::frame::Section;
@@ -130,7 +130,7 @@ impl NodeCore {
 
     /// Passes a Raft event to the group's leader. Call before handling the barriers and proposals
     /// of the same poll.
-    pub(super) fn heed(&mut self, event: &Event) {
+    pub(super) fn on_event(&mut self, event: &Event) {
         let (group, input) = match event {
             Event::BecameLeader { gid, term } => (*gid, Input::Led(*term)),
             Event::LostLeadership { gid, .. } => (*gid, Input::Lost),
@@ -206,7 +206,7 @@ impl NodeCore {
             self.on_clock_round(from, section, round);
         } else if section == Section::Requests {
             if let Ok(message) = wire::decode_to_leader(whole) {
-                self.heed_peer(from, message);
+                self.on_peer(from, message);
             } else {
                 phantom_base::mark!("a_request_did_not_decode");
                 self.disconnected(from);
@@ -219,7 +219,7 @@ impl NodeCore {
         }
     }
 
-    fn heed_peer(&mut self, gateway: NodeId, message: ToLeader) {
+    fn on_peer(&mut self, gateway: NodeId, message: ToLeader) {
         let group = match &message {
             ToLeader::Run(fragment) => Some(fragment.group),
             ToLeader::End(group, _)

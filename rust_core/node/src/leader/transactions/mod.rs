@@ -258,8 +258,8 @@ impl GroupLeader {
         if !transaction.memory.is_counted() {
             transaction.memory = shared.memory.share();
         }
-        let has_room = transaction.memory.resize(overlay.size_bytes()).is_ok();
-        transaction.written = has_room.then_some(overlay);
+        let has_space = transaction.memory.resize(overlay.size_bytes()).is_ok();
+        transaction.written = has_space.then_some(overlay);
     }
 
     /// Returns the grant for the row locks that a request leaves to its open transaction. Their memory is

@@ -197,7 +197,7 @@ fn a_new_node_takes_stamps_and_gives_nobody_its_wrong_clock() {
 }
 
 #[test]
-fn what_was_said_of_a_clock_before_it_was_put_right_is_not_believed() {
+fn what_was_said_of_a_clock_before_it_was_put_right_is_not_validated() {
     let clock = Set::at(10_000, 8 * HOUR_MS);
     let mut stamps = Stamps::restore(None, 3, &clock);
     stamps.hear(NodeId(2), report(20_000, 0), &clock);

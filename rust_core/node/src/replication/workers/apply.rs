@@ -24,7 +24,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::super::entry::{BatchBody, Decoded, decode_entry};
 use super::super::error::{Error, Result};
-use crate::runtime::{Doorbell, Mailbox, Service};
+use crate::runtime::{Mailbox, Service, WorkerWaker};
 
 /// How much of a range is applied in one engine batch, in bytes of entries.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -242,7 +242,7 @@ impl<'a> Chunk<'a> {
 pub struct Applier {
     engine: Arc<Engine>,
     mailbox: Mailbox<Report>,
-    doorbell: Doorbell,
+    worker_waker: WorkerWaker,
     /// Held while a chunk is applied: one apply worker a node.
     state: Mutex<State>,
     /// Pending commands, kept apart from `state` so that senders never wait for a chunk.
@@ -261,13 +261,13 @@ impl Applier {
         let queues = marks.into_iter().map(queue).collect();
         let state = State { queues, turns: VecDeque::new(), observer, failed: false };
         let (state, words) = (Mutex::new(state), Mutex::default());
-        Self { engine, mailbox, doorbell: Doorbell::default(), state, words }
+        Self { engine, mailbox, worker_waker: WorkerWaker::default(), state, words }
     }
 
     /// Hands a range to the worker; ranges of a group follow each other.
     pub fn submit(&self, range: Committed) {
         self.words.lock().push_back(Word::Apply(range));
-        self.doorbell.ring();
+        self.worker_waker.ring();
     }
 
     /// Registers a new group that is applied up to `mark`.
@@ -302,7 +302,7 @@ impl Applier {
 
     /// There will be no more ranges.
     pub fn close(&self) {
-        self.doorbell.close();
+        self.worker_waker.close();
     }
 
     fn apply_chunk(&self, state: &mut State, range: Committed) -> Result<LogIndex> {
@@ -344,6 +344,6 @@ impl Service for Applier {
     }
 
     fn wait(&self, timeout: Duration) -> bool {
-        self.doorbell.wait(timeout)
+        self.worker_waker.wait(timeout)
     }
 }

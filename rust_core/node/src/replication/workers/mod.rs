@@ -9,7 +9,7 @@ use phantom_base::mark;
 use phantom_log::Log;
 use phantom_lsm::Engine;
 
-use crate::runtime::{Doorbell, Mailbox, Service};
+use crate::runtime::{Mailbox, Service, WorkerWaker};
 
 /// The log was idle for so long: an idle record follows what was written last.
 const IDLE_AFTER: Duration = Duration::from_millis(100);
@@ -59,23 +59,23 @@ impl Service for LogWorker {
 /// Flushes and compacts.
 pub struct EngineWorker {
     engine: Arc<Engine>,
-    doorbell: Doorbell,
+    worker_waker: WorkerWaker,
 }
 
 impl EngineWorker {
     /// A worker of `engine`; several threads may serve it.
     pub fn new(engine: Arc<Engine>) -> Self {
-        Self { engine, doorbell: Doorbell::default() }
+        Self { engine, worker_waker: WorkerWaker::default() }
     }
 
     /// Wakes a worker, since applied entries may have made a flush due.
     pub fn ring(&self) {
-        self.doorbell.ring();
+        self.worker_waker.ring();
     }
 
     /// There will be no more work.
     pub fn close(&self) {
-        self.doorbell.close();
+        self.worker_waker.close();
     }
 }
 
@@ -92,6 +92,6 @@ impl Service for EngineWorker {
     }
 
     fn wait(&self, timeout: Duration) -> bool {
-        self.doorbell.wait(timeout)
+        self.worker_waker.wait(timeout)
     }
 }

@@ -160,7 +160,7 @@ impl Scene for LeaderScene {
     fn run(&mut self, words: &[&str], seen: &mut Vec<String>) {
         match words[0] {
             "clock" => self.replica.is_stuck = words[1] == "stuck",
-            "room" => {
+            "free_space" => {
                 let bytes = number(words, 1) as usize;
                 self.shared = Self::shared(&self.engine, &self.catalog, bytes);
             }
@@ -280,7 +280,7 @@ impl LeaderScene {
         self.index += 1;
         let needs = self.engine.log().durable();
         let (batch, at) = (batch_of(&entry), [(GROUP.0, self.index)]);
-        self.engine.apply(&[batch.ops], &at, needs).expect("room");
+        self.engine.apply(&[batch.ops], &at, needs).expect("free_space");
         let (index, term) = (LogIndex(self.index), Term(self.term));
         let seen_from = phantom_mvcc::intents::seen_from(batch.ops);
         let applied = Applied { gid: GROUP, index, term, batch, seen_from };

@@ -13,7 +13,7 @@ use crate::leader::work::{
     Advisory, AdvisoryAsk, Call, Expected, Finish, Fragment, Held, Kept, Level, Origin, Query,
     Reply, RowPut, Rows, Staleness, ToLeader, Work,
 };
-use crate::leader::{NoRoom, Refusal};
+use crate::leader::{NoSpace, Refusal};
 use crate::replication::entry::BoundTable;
 use crate::scripts::{bound, eval, named, table};
 
@@ -133,7 +133,7 @@ pub fn refusal(word: &str) -> Refusal {
         "not-leader" => Refusal::NotLeader,
         "full" | "leaving" => {
             let is_leaving = word == "leaving";
-            Refusal::NoRoom(NoRoom { is_leaving, own: None, full: vec!["n2".to_owned()] })
+            Refusal::NoSpace(NoSpace { is_leaving, own: None, full: vec!["n2".to_owned()] })
         }
         other => panic!("unknown refusal {other}"),
     }

@@ -16,7 +16,7 @@ use phantom_wire::pg::{Login, Outcome};
 use phantom_wire::scram::{Source, Verifier};
 
 use super::super::plans::Awaited;
-use super::super::{Below, Door, SessionId, Sessions};
+use super::super::{Below, Protocol, SessionId, Sessions};
 use crate::control;
 
 /// The number of wrong passwords before throttling starts, and how long they are remembered.
@@ -160,7 +160,7 @@ impl Sessions {
         let role = catalog.role(&name);
         // More specific settings come later and override the others.
         let mut settings = self.profile.settings.clone();
-        if session.door == Door::PgRead {
+        if session.protocol == Protocol::PgRead {
             settings.extend(OF_READERS.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
         settings.extend(role.into_iter().flat_map(|role| role.settings.clone()));

@@ -22,8 +22,8 @@ use phantom_sql::system::{NOBODYS, is_live};
 use phantom_types::{Datum, EvalContext, Meter};
 use phantom_wire::pg::Outcome;
 
-use super::asked::routes::Route;
-use super::asked::{Answer, decode_answer, encode_query};
+use super::decisions::routes::Route;
+use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
 use super::state::{Again, Running};
 use super::{Below, SessionId, Sessions, plans};
@@ -96,7 +96,9 @@ impl Sessions {
             return;
         }
         match &runs.body {
-            Body::Query(_) if self.has_errands(id, &runs) => self.begin_errands(below, id, values),
+            Body::Query(_) if self.has_internal_requests(id, &runs) => {
+                self.begin_internal_requests(below, id, values);
+            }
             Body::Query(planned) => self.begin_query(below, id, planned, &parameters),
             Body::Schema(_) => self.begin_change(below, id),
             Body::Lock(lock) => self.begin_locking(below, id, lock),
@@ -395,7 +397,11 @@ impl Sessions {
             parameters: running.parameters.clone(),
             is_part: running.is_part,
             rebound: running.rebound + 1,
-            values: running.errands.take().map(|errands| errands.values).unwrap_or_default(),
+            values: running
+                .internal_requests
+                .take()
+                .map(|internal_requests| internal_requests.values)
+                .unwrap_or_default(),
         });
         self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
         true

@@ -18,9 +18,11 @@ impl Sessions {
         if let News::Finished(_, commit) = &news {
             session.last_seen = session.last_seen.max(*commit);
         }
-        let is_errand = running.errands.as_ref().is_some_and(|errands| errands.is_out);
+        let is_internal = running.internal_requests.as_ref().is_some_and(|it| it.is_out);
         match news {
-            News::Kept(kept) if is_errand => return self.errand_done(below, id, *kept),
+            News::Kept(kept) if is_internal => {
+                return self.internal_request_done(below, id, *kept);
+            }
             News::Kept(kept) if running.behind_key.is_some() => {
                 return self.key_taken(below, id, *kept);
             }
@@ -63,21 +65,20 @@ impl Sessions {
                 if self.bind_again_for(below, id, &error) {
                     return;
                 }
-                let session = self.live.get_mut(&id).expect("looked up above");
-                let running = session.running.as_mut().expect("looked up above");
+                let running = self.live.get_mut(&id).and_then(|it| it.running.as_mut());
+                let running = running.expect("looked up above");
                 running.is_given = false;
                 running.end = Some(Outcome::Failed(running.failure(error)));
-                if is_errand {
+                if is_internal {
                     self.forget_no_locks(below, id);
                 }
             }
-            News::SystemRows(rows) if is_errand => {
+            News::SystemRows(rows) if is_internal => {
                 return self.locks_shown(below, id, rows.into_iter().flatten().collect());
             }
             News::SystemRows(_) | News::Shard(_) => {
                 running.is_given = false;
-                let error = Error::internal("a leader answered a query with system rows");
-                running.end = Some(Outcome::Failed(error));
+                running.end = Some(Outcome::Failed(Error::internal("unexpected reply to a query")));
             }
         }
         self.hand_over(below, id);

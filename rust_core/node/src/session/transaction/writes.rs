@@ -11,7 +11,7 @@ use crate::gateway;
 use crate::leader::ENTRY_BYTES_MAX;
 use crate::leader::work::{FlowId, Kept, Level};
 use crate::replication::entry::{BoundTable, TxnId};
-use crate::session::errands::locks::OwnLocks;
+use crate::session::internal_requests::locks::OwnLocks;
 use crate::span::tables_in;
 
 /// Keys of advisory locks, and the modes in which they are still held.

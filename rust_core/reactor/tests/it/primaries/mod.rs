@@ -4,7 +4,7 @@ use phantom_base::{GroupId, Map, NodeId, Term, Timestamp};
 use phantom_node::core::NodeCore;
 use phantom_node::health::{Phase, Profile};
 use phantom_reactor::net::ConnId;
-use phantom_reactor::traffic::{Event, Verb};
+use phantom_reactor::traffic::{Command, Event};
 use phantom_wire::http::Response;
 
 use crate::client::Client;
@@ -17,11 +17,11 @@ pub struct Primaries(Map<Term, (NodeId, Timestamp, Timestamp)>);
 impl Primaries {
     /// Notes what a node would answer `/primary` from in this moment.
     pub fn ask(&mut self, node: NodeId, core: &mut NodeCore) {
-        let standing = core.standing();
-        if !standing.is_primary {
+        let role_status = core.role_status();
+        if !role_status.is_primary {
             return;
         }
-        let (term, at) = (standing.term, standing.hlc);
+        let (term, at) = (role_status.term, role_status.hlc);
         let (only, _, last) = self.0.entry(term).or_insert((node, at, at));
         assert_eq!(*only, node, "two primaries in term {term}");
         *last = at.max(*last);
@@ -46,7 +46,7 @@ fn serving_with(plan: Plan) -> Cluster {
     for n in 0..3 {
         cluster.post(
             n,
-            Verb::Describe(Profile { phase: Phase::Serving, ..Profile::default() }.into()),
+            Command::Describe(Profile { phase: Phase::Serving, ..Profile::default() }.into()),
         );
     }
     cluster
@@ -55,7 +55,7 @@ fn serving_with(plan: Plan) -> Cluster {
 /// Waits for a primary that is not `former`.
 fn primary(cluster: &mut Cluster, former: Option<usize>) -> usize {
     cluster.calm_until("there is a primary", |cluster| {
-        (0..3).find(|n| Some(*n) != former && cluster.core(*n).standing().is_primary)
+        (0..3).find(|n| Some(*n) != former && cluster.core(*n).role_status().is_primary)
     })
 }
 
@@ -127,7 +127,8 @@ fn a_leader_is_the_primary_only_while_its_lease_lasts() {
     cluster.part(old, (old + 1) % 3);
     cluster.part(old, (old + 2) % 3);
     // It finds out a moment later that it has no majority: others may have voted by then.
-    cluster.until("it is the primary no more", |cluster| !cluster.core(old).standing().is_primary);
+    cluster
+        .until("it is the primary no more", |cluster| !cluster.core(old).role_status().is_primary);
     assert_eq!(cluster.leader(old, GroupId::SYSTEM), cluster.nodes[old].id.0);
 }
 
@@ -137,15 +138,15 @@ fn leadership_goes_to_whom_it_is_left_or_stays() {
     for step in [1, 2, 2, 1, 1, 1] {
         cluster.steps(500);
         let old = primary(&mut cluster, None);
-        let heir = (old + step) % 3;
-        cluster.post(old, Verb::Leave(1, GroupId::SYSTEM, cluster.nodes[heir].id));
-        assert_eq!(primary(&mut cluster, Some(old)), heir);
+        let transfer_target = (old + step) % 3;
+        cluster.post(old, Command::Leave(1, GroupId::SYSTEM, cluster.nodes[transfer_target].id));
+        assert_eq!(primary(&mut cluster, Some(old)), transfer_target);
     }
     let old = primary(&mut cluster, None);
     let away = (old + 1) % 3;
     cluster.nodes[away].paused_until = u64::MAX;
     cluster.steps(3_000);
-    cluster.post(old, Verb::Leave(1, GroupId::SYSTEM, cluster.nodes[away].id));
+    cluster.post(old, Command::Leave(1, GroupId::SYSTEM, cluster.nodes[away].id));
     cluster.steps(100);
     assert_eq!(check(&mut cluster, old), 200);
 }
@@ -159,7 +160,7 @@ fn what_waits_for_the_control_plane_holds_up_its_own_connection_alone() {
     let conn = told_to_the_control_plane(&mut cluster, n, &mut slow);
     assert_eq!(check(&mut cluster, n), 200);
     for status in [202, 500] {
-        cluster.post(n, Verb::Respond(conn, Response::json(status, String::new())));
+        cluster.post(n, Command::Respond(conn, Response::json(status, String::new())));
     }
     assert_eq!(statuses(&mut cluster, slow), [202, 200], "in their order, and each once");
 }
@@ -181,6 +182,6 @@ fn who_takes_every_slot_keeps_no_check_outside() {
         assert!(cluster.now() < asked_at + 1_000 * MS, "a balancer has given up by then");
         idlers.push(idler);
     }
-    cluster.post(n, Verb::Respond(conn, Response::json(202, String::new())));
+    cluster.post(n, Command::Respond(conn, Response::json(202, String::new())));
     assert_eq!(statuses(&mut cluster, owed), [202]);
 }

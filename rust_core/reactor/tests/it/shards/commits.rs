@@ -1,12 +1,12 @@
 //! A transfer between two shards, stopped at the steps of its commit that drawn faults seldom hit.
 
 use phantom_base::{GroupId, NodeId, marks};
-use phantom_reactor::traffic::Verb;
+use phantom_reactor::traffic::Command;
 use phantom_sql::catalog::Table;
 use phantom_types::{Datum, TypeId};
 use phantom_vfs::Crash;
 
-use super::transactions::{Command, commit_verb};
+use super::transactions::{Action, commit_command};
 use super::{distribution, group_of, sets};
 use crate::cluster::{Cluster, MS};
 use crate::statements::client::{Answer, Client};
@@ -60,7 +60,7 @@ impl Bank {
             }
             for n in (0..3).filter(|n| *n != to && leaders[*n] as usize == n + 1) {
                 let token = cluster.token();
-                cluster.post(n, Verb::Leave(token, group, target));
+                cluster.post(n, Command::Leave(token, group, target));
             }
             cluster.steps(100);
             None
@@ -108,8 +108,8 @@ impl Bank {
     }
 
     /// Acts as the coordinator of the gateway's first commit.
-    fn command(&mut self, commands: &[Command]) {
-        self.cluster.post(GATEWAY, commit_verb(1, commands));
+    fn command(&mut self, commands: &[Action]) {
+        self.cluster.post(GATEWAY, commit_command(1, commands));
         self.cluster.steps(1_000);
     }
 

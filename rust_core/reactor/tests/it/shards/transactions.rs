@@ -2,7 +2,7 @@
 
 use minicbor::Decoder;
 use phantom_base::{GroupId, Map, Nanos, Set};
-use phantom_reactor::traffic::{Event, Verb};
+use phantom_reactor::traffic::{Command, Event};
 
 use crate::cluster::MS;
 
@@ -12,7 +12,7 @@ const FIRST_TOKEN: u64 = 1 << 40;
 const COLLECT_NS: Nanos = 2_000 * MS;
 
 /// An action, and the groups that it is sent to.
-pub type Command = (&'static str, Vec<u64>);
+pub type Action = (&'static str, Vec<u64>);
 
 /// What is known of one commit: `State` in `coordinator.py`.
 #[derive(Default)]
@@ -27,7 +27,7 @@ struct Commit {
 }
 
 impl Commit {
-    fn step(&mut self, origin: &str, is_strict: bool, replies: &[(u64, &str)]) -> Vec<Command> {
+    fn step(&mut self, origin: &str, is_strict: bool, replies: &[(u64, &str)]) -> Vec<Action> {
         for (group, reply) in replies {
             self.waiting.remove(group);
             match *reply {
@@ -94,7 +94,7 @@ pub struct Transactions {
     collection: Option<Collection>,
     tokens: u64,
     /// What the core has not been given yet.
-    pub verbs: Vec<Verb>,
+    pub commands: Vec<Command>,
 }
 
 impl Transactions {
@@ -135,7 +135,7 @@ impl Transactions {
             let waiting = if is_clients { participants.clone() } else { Set::new() };
             Commit { participants, waiting, is_answered: !is_clients, ..Commit::default() }
         });
-        self.verbs.push(commit_verb(number, &commit.step(origin, is_strict, &replies)));
+        self.commands.push(commit_command(number, &commit.step(origin, is_strict, &replies)));
         if commit.finished == commit.participants {
             self.open.remove(&number);
         }
@@ -149,7 +149,7 @@ impl Transactions {
     fn collect(&mut self, now: Nanos, earlier: Option<Vec<Wait>>) {
         let token = self.token();
         self.collection = Some(Collection { token, expires: now + COLLECT_NS, earlier });
-        self.verbs.push(Verb::LockWaits(token));
+        self.commands.push(Command::LockWaits(token));
     }
 
     /// Fails the youngest transaction of each cycle that is in both collections.
@@ -163,15 +163,15 @@ impl Transactions {
             let Some(victim) = inside.max_by_key(|it| (!it.wants_table, it.name.1)) else { return };
             let ((group, txn, request), pid) = (victim.name, victim.pid);
             let token = self.token();
-            self.verbs.push(Verb::BreakDeadlock(token, GroupId(group), txn, request));
+            self.commands.push(Command::BreakDeadlock(token, GroupId(group), txn, request));
             waits.retain(|wait| wait.pid != pid);
         }
     }
 }
 
 /// The verb that gives the core commands for a commit.
-pub fn commit_verb(number: u64, commands: &[Command]) -> Verb {
-    Verb::Commit(number, minicbor::to_vec(commands).unwrap())
+pub fn commit_command(number: u64, commands: &[Action]) -> Command {
+    Command::Commit(number, minicbor::to_vec(commands).unwrap())
 }
 
 fn is_in_cycle(wait: &Wait, waits: &[Wait]) -> bool {

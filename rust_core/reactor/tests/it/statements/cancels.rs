@@ -44,11 +44,11 @@ fn what_a_worker_found_for_a_cancelled_statement_is_not_the_answer_of_the_next()
 }
 
 /// Waits until a node has closed who has asked it for a cancellation.
-fn is_closed(cluster: &mut Cluster, door: &mut Wire) {
+fn is_closed(cluster: &mut Cluster, listener: &mut Wire) {
     cluster.until("who asked is closed", |cluster| {
         cluster.net.pass(cluster.now());
-        door.pump();
-        door.has_ended
+        listener.pump();
+        listener.has_ended
     });
 }
 
@@ -62,8 +62,8 @@ fn a_statement_is_cancelled_through_any_node_and_no_control_plane_hears_of_it() 
         client.query("SELECT count(*) FROM rows");
         assert_eq!(small_steps(&mut cluster, &mut client, 100), None);
         (0..3).for_each(|n| drop(cluster.take_told(n)));
-        let mut door = client.cancel_through(&cluster, through);
-        is_closed(&mut cluster, &mut door);
+        let mut listener = client.cancel_through(&cluster, through);
+        is_closed(&mut cluster, &mut listener);
         let answer = cluster.calm_until("it is cancelled", |it| answered(it, &mut client));
         assert_eq!(answer.error.expect("an error").0, "57014", "through {through}");
         for n in 0..3 {
@@ -85,8 +85,8 @@ fn a_cancellation_for_a_node_that_is_none_or_away_is_for_nobody() {
     assert_eq!(small_steps(&mut cluster, &mut client, 100), None);
     cluster.end(2, true, Crash::KeepAll);
     for (node, secret) in [(1, 1), (2, 7), (3, 7), (9, 7), (0, 7), (2047, 7)] {
-        let mut door = Client::cancel_of(&cluster, 1, (node << 21 | 1, secret));
-        is_closed(&mut cluster, &mut door);
+        let mut listener = Client::cancel_of(&cluster, 1, (node << 21 | 1, secret));
+        is_closed(&mut cluster, &mut listener);
     }
     assert_eq!(small_steps(&mut cluster, &mut client, 200), None, "it waits as before");
 }

@@ -1,6 +1,6 @@
 //! One connection of a client: messages of PostgreSQL's protocol out, one answer in.
 
-use phantom_reactor::traffic::Verb;
+use phantom_reactor::traffic::Command;
 
 use crate::client::{Client as Wire, message, query};
 use crate::cluster::{Cluster, PG};
@@ -104,7 +104,7 @@ impl Client {
         cluster.core(self.node).cancel_by_key(self.told.key.0, self.told.key.1);
         // A turn follows.
         let token = cluster.token();
-        cluster.post(self.node, Verb::Look(token));
+        cluster.post(self.node, Command::Look(token));
     }
 
     /// Sends a cancel request to a node's listener; whose statement is to end is another's to
@@ -115,10 +115,10 @@ impl Client {
 
     /// Sends a cancel request for a pid, with what is to prove it.
     pub fn cancel_of(cluster: &Cluster, node: usize, (pid, secret): (u32, u32)) -> Wire {
-        let mut door = Wire::dial(cluster, node, PG);
+        let mut listener = Wire::dial(cluster, node, PG);
         let words = [16, CANCEL_REQUEST, pid, secret];
-        door.say(&words.map(u32::to_be_bytes).concat());
-        door
+        listener.say(&words.map(u32::to_be_bytes).concat());
+        listener
     }
 
     /// Hangs up, whatever it waits for.

@@ -233,7 +233,7 @@ fn what_the_memory_of_statements_has_not_is_refused_and_statements_by_key_go_on_
 }
 
 #[test]
-fn large_messages_that_arrive_side_by_side_find_room_or_end_their_session() {
+fn large_messages_that_arrive_side_by_side_find_space_or_end_their_session() {
     const MESSAGE_BYTES: usize = 7 << 20;
     let mut cluster = started();
     let mut clients: Vec<_> = (0..3).map(|_| connected(&mut cluster, 0)).collect();
@@ -260,7 +260,7 @@ fn large_messages_that_arrive_side_by_side_find_room_or_end_their_session() {
 }
 
 #[test]
-fn rows_that_a_gateway_has_no_room_for_are_refused_and_their_leader_is_told() {
+fn rows_that_a_gateway_has_no_space_for_are_refused_and_their_leader_is_told() {
     let mut cluster = filled();
     let at = leader(&mut cluster);
     let gateway = (at + 1) % 3;

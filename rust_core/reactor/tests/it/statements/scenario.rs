@@ -6,7 +6,7 @@
 //! ```
 
 use phantom_base::{GroupId, Nanos, NodeId, Random};
-use phantom_reactor::traffic::Verb;
+use phantom_reactor::traffic::Command;
 
 use super::control;
 use super::judges::Judges;
@@ -96,8 +96,8 @@ impl Run {
             let group = groups[cluster.random.below(groups.len() as u64) as usize];
             let token = cluster.token();
             // To anybody, to another, or to itself.
-            let heir = NodeId((token % u64::from(NODES + 1)) as u32);
-            cluster.post(n, Verb::Leave(token, group, heir));
+            let transfer_target = NodeId((token % u64::from(NODES + 1)) as u32);
+            cluster.post(n, Command::Leave(token, group, transfer_target));
         }
         if sometimes(&mut cluster.random, self.stop) && cluster.nodes[n].up.is_some() {
             cluster.stop_if_it_can(n);

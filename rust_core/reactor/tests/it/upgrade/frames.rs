@@ -9,7 +9,7 @@ use phantom_node::gateway::wire;
 use phantom_node::leader::work::{Call, Expected, FlowId, Fragment, Query, Reply, RowPut};
 use phantom_node::leader::work::{RowSpan, Rows, ToLeader, Work};
 use phantom_raft::{Body, Entry, Heartbeat, HeartbeatAnswer, Line, LineAnswer, Message, Parcel};
-use phantom_raft::{Parting, Position, Room, decode_parcel, encode_parcel};
+use phantom_raft::{FreeSpace, LeadershipTransfer, Position, decode_parcel, encode_parcel};
 use phantom_types::{DateOrder, DateOutput, Datum, EvalContext, SessionFormat};
 
 const ROUTE: Route = Route { cluster: 0xC0FF_EE01, from: NodeId(2), to: NodeId(1), incarnation: 7 };
@@ -33,8 +33,8 @@ fn parcels() -> Vec<Parcel> {
         LineAnswer { gid, from, to, term, applied: LogIndex(6), epoch: 0, all_have: LogIndex(0) };
     vec![
         group(Body::PreVote { last }),
-        group(Body::PreVoteAnswer { granted: true, parting: Parting::default() }),
-        group(Body::Vote { last, permit: Parting::default() }),
+        group(Body::PreVoteAnswer { granted: true, transfer: LeadershipTransfer::default() }),
+        group(Body::Vote { last, permit: LeadershipTransfer::default() }),
         group(Body::VoteAnswer { granted: false }),
         group(Body::Append {
             prev: last,
@@ -44,16 +44,16 @@ fn parcels() -> Vec<Parcel> {
         group(Body::Accepted { matched: LogIndex(11), epoch: 0 }),
         group(Body::Rejected { prev: LogIndex(9), hint: last }),
         group(Body::Commit { index: LogIndex(11) }),
-        group(Body::Farewell { served: Timestamp::MIN }),
+        group(Body::Resignation { served: Timestamp::MIN }),
         group(Body::TooFarBehind { first: LogIndex(3) }),
         Parcel::Heartbeat(Heartbeat { incarnation: 7, led: None, lines: vec![line, line] }),
         Parcel::HeartbeatAnswer(HeartbeatAnswer {
-            room: Room::Enough,
+            free_space: FreeSpace::Enough,
             follows: None,
             lines: vec![answer],
         }),
         Parcel::HeartbeatAnswer(HeartbeatAnswer {
-            room: Room::Scarce,
+            free_space: FreeSpace::Scarce,
             follows: None,
             lines: vec![answer],
         }),

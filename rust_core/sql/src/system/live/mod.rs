@@ -11,7 +11,7 @@ use phantom_types::EncodedRows;
 use super::relations::relation;
 use super::rows::Rows;
 use crate::catalog::Table;
-use crate::errands::AdvisoryKey;
+use crate::internal_requests::AdvisoryKey;
 
 /// The OID of `pg_stat_activity`.
 pub const ACTIVITY: u32 = 12_222;

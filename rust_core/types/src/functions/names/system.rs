@@ -146,7 +146,7 @@ pub(crate) const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 /// What a session does before its statement runs, where none has done it.
-pub(crate) const ERRAND: Kernel =
+pub(crate) const INTERNAL_REQUEST: Kernel =
     Kernel::scalar(|_, _| Err(Error::unsupported("a function that waits or locks in this place")));
 
 /// `pg_cancel_backend(pid)` and `pg_terminate_backend(pid)`: done once the statement is through.

@@ -1,0 +1,142 @@
+//! A waker that costs no system call while the thread that it wakes is running.
+//!
+//! Waking a thread takes a system call, but a busy loop finds new work by itself. So the owner
+//! announces that it is about to sleep, and producers wake it only then. Each side writes its own
+//! flag and then reads the other's, in a sequentially consistent order (Dekker's algorithm, in
+//! Dijkstra's EWD 123): either the producer sees the announcement, or the owner sees the signal. A
+//! wake-up between `lie_down` and the sleep itself is not lost, because the wake-up mechanism is
+//! level-triggered: a readable descriptor, for example.
+//!
+//! The work itself is in a queue of the caller's. Producers push to it before `ring`, and the owner
+//! drains it after `hush`.
+
+#[cfg(feature = "model")]
+use loom::sync::atomic::{AtomicBool, Ordering, fence};
+#[cfg(not(feature = "model"))]
+use std::sync::atomic::{AtomicBool, Ordering, fence};
+
+/// A waker with many producers and one owner.
+#[derive(Debug)]
+pub struct Waker {
+    has_rung: AtomicBool,
+    lies: AtomicBool,
+}
+
+impl Waker {
+    /// Creates a waker with no signal pending and its owner awake.
+    pub fn new() -> Self {
+        Self { has_rung: AtomicBool::new(false), lies: AtomicBool::new(false) }
+    }
+
+    /// Signals the owner. Returns true if the caller must wake it: the owner is asleep, and no
+    /// other producer has woken it yet.
+    #[must_use = "who lies hears nothing by itself"]
+    pub fn ring(&self) -> bool {
+        self.has_rung.store(true, Ordering::Release);
+        fence(Ordering::SeqCst); // Against that of `lie_down`.
+        let (order, seen) = (Ordering::AcqRel, Ordering::Relaxed);
+        self.lies.compare_exchange(true, false, order, seen).is_ok()
+    }
+
+    /// Announces that the owner is about to sleep. Returns false if a signal is pending: the owner
+    /// then stays awake, and may receive a spurious wake-up.
+    #[must_use = "who has been rung for does not sleep"]
+    pub fn lie_down(&self) -> bool {
+        self.lies.store(true, Ordering::Release);
+        fence(Ordering::SeqCst); // Against that of `ring`.
+        if !self.has_rung.load(Ordering::Acquire) {
+            return true;
+        }
+        self.get_up();
+        false
+    }
+
+    /// Marks the owner as awake, whatever woke it.
+    pub fn get_up(&self) {
+        self.lies.store(false, Ordering::Release);
+    }
+
+    /// Clears the signal and returns whether one was pending. Later work signals again.
+    pub fn hush(&self) -> bool {
+        self.has_rung() && self.has_rung.swap(false, Ordering::AcqRel)
+    }
+
+    /// Whether a signal has arrived since the last `hush`.
+    pub fn has_rung(&self) -> bool {
+        self.has_rung.load(Ordering::Acquire)
+    }
+}
+
+impl Default for Waker {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[cfg(not(feature = "model"))]
+    fn only_the_first_ring_for_one_who_lies_wakes() {
+        let waker = Waker::new();
+        assert!(!waker.ring(), "its owner is awake");
+        assert!(!waker.lie_down() && waker.hush() && !waker.hush());
+        assert!(waker.lie_down());
+        assert!(waker.ring() && !waker.ring());
+        waker.get_up();
+        assert!(waker.has_rung() && waker.hush() && waker.lie_down());
+        waker.get_up();
+        assert!(!waker.ring(), "another word has woken it");
+    }
+
+    /// Checks every interleaving of two producers and the owner that the memory model allows. A
+    /// lost wake-up would be reported as a deadlock.
+    #[test]
+    #[cfg(feature = "model")]
+    fn nobody_sleeps_on_what_was_rung_for() {
+        use loom::sync::{Arc, Condvar, Mutex};
+
+        #[derive(Default)]
+        struct World {
+            queue: Mutex<Vec<u8>>,
+            /// As a descriptor, it stays readable until it is read.
+            readable: (Mutex<bool>, Condvar),
+        }
+
+        let mut model = loom::model::Builder::new();
+        model.preemption_bound = Some(4); // It takes seconds; five take minutes.
+        model.check(|| {
+            let (waker, world) = (Arc::new(Waker::new()), Arc::new(World::default()));
+            let ringers = [1, 2].map(|item| {
+                let (waker, world) = (Arc::clone(&waker), Arc::clone(&world));
+                loom::thread::spawn(move || {
+                    world.queue.lock().unwrap().push(item);
+                    if waker.ring() {
+                        *world.readable.0.lock().unwrap() = true;
+                        world.readable.1.notify_one();
+                    }
+                })
+            });
+            let mut taken = Vec::new();
+            while taken.len() < 2 {
+                if waker.lie_down() {
+                    let mut readable = world.readable.0.lock().unwrap();
+                    while !*readable {
+                        readable = world.readable.1.wait(readable).unwrap();
+                    }
+                    *readable = false;
+                    drop(readable);
+                    waker.get_up();
+                }
+                if waker.hush() {
+                    taken.append(&mut world.queue.lock().unwrap());
+                }
+            }
+            for ringer in ringers {
+                ringer.join().unwrap();
+            }
+        });
+    }
+}

@@ -1,0 +1,259 @@
+//! Views of sessions and locks, and signals between sessions: `pg_stat_activity`, `pg_cancel_backend` and the
+//! like.
+//!
+//! Only this node's sessions are listed. A pid identifies its session's node, so a signal to a session of
+//! another node is forwarded there.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Severity, sqlstate};
+use phantom_mvcc::key::RelationId;
+use phantom_sql::catalog::Table;
+use phantom_sql::internal_requests::AdvisoryKey;
+use phantom_sql::settings::Fact;
+use phantom_sql::statement::Planned;
+use phantom_sql::system::{self, LockedBy, ShownLock};
+use phantom_types::{Draws, EvalContext, Reach};
+
+use crate::catalog::number_key;
+use crate::health::time_of;
+use crate::leader::work::Shown;
+use crate::session::roles::rights::role_of;
+use crate::session::state::Session;
+use crate::session::{Below, SLOT_BITS, SessionId, Sessions};
+
+/// Bits of a transaction number that distinguish one node's transactions within a millisecond.
+const NUMBER_BITS: u32 = 16;
+/// Bits of a transaction number that identify the node.
+const NODE_BITS: u32 = 5;
+
+/// PostgreSQL's names for locks, from the lowest mode to the highest.
+const ADVISORY_MODES: [&str; 4] = ["ShareLock", "ShareLock", "ExclusiveLock", "ExclusiveLock"];
+const RELATION_MODES: [&str; 4] =
+    ["AccessShareLock", "RowExclusiveLock", "ShareRowExclusiveLock", "AccessExclusiveLock"];
+const ROW_MODES: [&str; 4] =
+    ["AccessShareLock", "RowShareLock", "ExclusiveLock", "AccessExclusiveLock"];
+
+impl Sessions {
+    /// The evaluation context of a query that runs on this node, with the rows of the live system views it
+    /// reads.
+    ///
+    /// # Errors
+    /// `54000` for what a row cannot hold.
+    pub(in crate::session) fn eval_here(
+        &mut self,
+        id: SessionId,
+        planned: &Planned,
+    ) -> Result<EvalContext> {
+        let catalog = self.catalog_of(id);
+        let session = self.live.get(&id).expect("its statement runs");
+        // A superuser sees and signals all sessions; other roles only those of roles that they may assume.
+        let asks = || role_of(&catalog, session.pg.settings().role());
+        let is_open = |other: &Session| {
+            let (asks, role) = (asks(), role_of(&catalog, other.pg.role()));
+            catalog.is_superuser(asks) || asks == role || catalog.may_become(asks, role)
+        };
+        let mut eval = session.pg.eval();
+        let format = Arc::make_mut(&mut eval.format);
+        let mut names = std::mem::take(&mut format.names).measured(Arc::clone(&self.sizes));
+        let internal_requests =
+            session.running.as_ref().and_then(|running| running.internal_requests.as_ref());
+        let locks = internal_requests
+            .and_then(|internal_requests| internal_requests.shown.as_deref())
+            .unwrap_or_default();
+        if planned.tables.iter().any(|table| table.oid == system::LOCKS) {
+            let shown: Vec<_> = locks.iter().filter_map(|lock| self.shown_lock(lock)).collect();
+            names = names.with_rows(system::LOCKS, system::locks(&shown)?);
+        }
+        if planned.tables.iter().any(|table| table.oid == system::ACTIVITY) {
+            let mut shown: Vec<_> =
+                self.live.values().filter(|session| !session.pg.role().is_empty()).collect();
+            shown.sort_unstable_by_key(|session| session.pg.identity().pid);
+            let shown = shown.into_iter().map(|session| session.activity(is_open(session)));
+            names = names.with_rows(system::ACTIVITY, system::activity(shown)?);
+        }
+        let others = if self.is_standby { &[] } else { self.profile.others.as_slice() };
+        for table in &planned.tables {
+            let rows = match table.oid {
+                system::REPLICATION => system::replication(others)?,
+                system::SLOTS => system::slots(others)?,
+                system::DATABASES => system::databases(&catalog, &self.all_usage(), self.started)?,
+                _ => continue,
+            };
+            names = names.with_rows(table.oid, rows);
+        }
+        format.names = names;
+        let reach = planned.signals_sessions.then(|| {
+            let own = self.node << SLOT_BITS..(self.node + 1) << SLOT_BITS;
+            let live = self.by_pid.keys().copied().collect();
+            let open = self.live.values().filter(|session| is_open(session));
+            let permitted = (!catalog.is_superuser(asks()))
+                .then(|| open.map(|session| session.pg.identity().pid).collect());
+            Arc::new(Reach { own, live, blocking: blocking(locks), permitted })
+        });
+        eval.draws = Draws::of(&mut self.random).reaching(reach);
+        Ok(eval)
+    }
+
+    /// Usage counters since the node started, by database.
+    fn all_usage(&self) -> Map<u32, system::Usage> {
+        let (mut usage, catalog) = (self.usage.clone(), self.snapshot());
+        for session in self.live.values().filter(|session| !session.pg.role().is_empty()) {
+            if let Some(database) = catalog.database_named(session.pg.database()) {
+                *usage.entry(database.oid).or_default() += session.pg.usage();
+            }
+        }
+        usage
+    }
+
+    /// Converts a lock to its `pg_locks` form. Returns `None` if its object no longer exists.
+    fn shown_lock(&self, (key, number): &(Vec<u8>, u64)) -> Option<ShownLock> {
+        let Shown { pid, mode, is_held } = Shown::from(*number);
+        let (relation, columns) = RelationId::parse(key)?;
+        let catalog = self.snapshot();
+        let (on, modes) = if relation == RelationId::ADVISORY {
+            let (class, rest) = columns.split_first_chunk()?;
+            let (object, kind) = rest.split_first_chunk()?;
+            let (class, object) = (u32::from_be_bytes(*class), u32::from_be_bytes(*object));
+            let kind = u16::from_be_bytes(kind.try_into().ok()?);
+            (LockedBy::Advisory(AdvisoryKey { class, object, kind }), ADVISORY_MODES)
+        } else if relation == RelationId::schema(relation.set) {
+            let table = catalog.tables().find(|table| number_key(table.oid) == columns)?;
+            (LockedBy::Relation(table.oid), RELATION_MODES)
+        } else {
+            let is_its = |table: &&Arc<Table>| {
+                (table.colocation, table.storage_id) == (relation.set, relation.number)
+            };
+            (LockedBy::Row(catalog.tables().find(is_its)?.oid), ROW_MODES)
+        };
+        let mode = modes.get(mode as usize).copied()?;
+        Some(ShownLock { on, pid: Some(pid).filter(|pid| *pid > 0), mode, is_held })
+    }
+
+    /// The value of a fact about the session or node that a statement requests.
+    pub(in crate::session) fn fact(&self, below: &Below<'_>, id: SessionId, fact: Fact) -> i64 {
+        match fact {
+            Fact::Pid => self.live.get(&id).map_or(0, |it| it.pg.identity().pid.into()),
+            Fact::Start => self.started.unwrap_or(below.wall_us),
+            Fact::Token => self.live.get(&id).map_or(0, |it| it.seen().0.cast_signed()),
+            Fact::IsStandby => self.is_standby.into(),
+            Fact::Position => below.leaders.position().0.cast_signed(),
+            Fact::LastCommit => time_of(below.leaders.position().1).unwrap_or(0),
+            Fact::Transaction => unreachable!("it has a number for the whole of it"),
+        }
+    }
+
+    /// A unique number for the statement's transaction, or for the statement itself in autocommit.
+    pub(in crate::session) fn transaction_number(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        is_part: bool,
+    ) -> i64 {
+        let txn = if is_part {
+            self.transaction(below, id).id()
+        } else {
+            below.gateway.next_txn(below.leaders)
+        };
+        let word = |bytes: &[u8]| bytes.iter().fold(0, |all, byte| all << 8 | u64::from(*byte));
+        let (begin, rest) = txn.split_at(8);
+        let (node, number) = rest.split_at(4);
+        let ms = phantom_base::Timestamp(word(begin)).ms();
+        let node = word(node) & ((1 << NODE_BITS) - 1);
+        let number = word(number) & ((1 << NUMBER_BITS) - 1);
+        (ms << (NODE_BITS + NUMBER_BITS) | node << NUMBER_BITS | number).cast_signed()
+    }
+
+    /// Queues the signals that a statement has sent, and warns of pids that match no session.
+    pub(in crate::session) fn note_signals(&mut self, id: SessionId, signals: &[(u32, bool)]) {
+        for (pid, ends) in signals {
+            if pid >> SLOT_BITS == self.node && self.by_pid.contains_key(pid) {
+                self.signals.push((*pid, *ends));
+            } else if pid >> SLOT_BITS != self.node && pid >> SLOT_BITS > 0 {
+                self.far_signals.push((pid >> SLOT_BITS, *pid, *ends));
+            } else {
+                let pid = pid.cast_signed();
+                self.warn(id, format!("PID {pid} is not a PostgreSQL backend process"));
+            }
+        }
+    }
+
+    /// Delivers the pending signals. Returns whether there were any.
+    pub(in crate::session) fn on_signals(&mut self, below: &mut Below<'_>) -> bool {
+        let signals = std::mem::take(&mut self.signals);
+        for (pid, ends) in &signals {
+            self.signal(below, *pid, *ends);
+        }
+        !signals.is_empty()
+    }
+
+    /// Cancels the statement of the session with that pid, or terminates the session if `ends`.
+    pub fn signal(&mut self, below: &mut Below<'_>, pid: u32, ends: bool) {
+        let Some(id) = self.by_pid.get(&pid).copied() else { return };
+        let error = if ends {
+            let message = "terminating connection due to administrator command";
+            Error::new(sqlstate::ADMIN_SHUTDOWN, message).with_severity(Severity::Fatal)
+        } else {
+            Error::new(sqlstate::QUERY_CANCELED, "canceling statement due to user request")
+        };
+        self.cancel(below, id, error.with_routine("ProcessInterrupts"));
+    }
+
+    /// Takes the signals to forward to other nodes: node, pid, and whether to terminate.
+    pub fn take_far_signals(&mut self) -> Vec<(u32, u32, bool)> {
+        std::mem::take(&mut self.far_signals)
+    }
+}
+
+/// For each waiting pid, the pids that block it: those that hold the lock, or are queued ahead for it, in a
+/// conflicting mode.
+fn blocking(locks: &[(Vec<u8>, u64)]) -> Map<u32, Vec<u32>> {
+    let mut found: Map<u32, Vec<u32>> = Map::new();
+    for (at, (key, number)) in locks.iter().enumerate() {
+        let waiting = Shown::from(*number);
+        if waiting.is_held {
+            continue;
+        }
+        let before = locks.iter().take(at).rev().take_while(|(other, _)| other == key);
+        let before = before.map(|(_, number)| Shown::from(*number));
+        let pids = found.entry(waiting.pid).or_default();
+        for other in before.filter(|it| it.pid != waiting.pid && it.mode.conflicts(waiting.mode)) {
+            if !pids.contains(&other.pid) {
+                pids.push(other.pid);
+            }
+        }
+    }
+    found
+}
+
+impl Session {
+    fn activity(&self, is_open: bool) -> system::Activity<'_> {
+        let (address, port) = match self.from.rsplit_once(':') {
+            Some((address, port)) => (Some(address), port.parse().ok()),
+            None => (None, None),
+        };
+        let (transaction, statement) = self.pg.times();
+        let state = self.pg.state();
+        let internal_requests =
+            self.running.as_ref().and_then(|running| running.internal_requests.as_ref());
+        let waits =
+            match internal_requests.and_then(|internal_requests| internal_requests.waits_for()) {
+                _ if state != "active" => Some(("Client", "ClientRead")),
+                None => self.timing.waits_for(),
+                internal_request => internal_request,
+            };
+        system::Activity {
+            pid: self.pg.identity().pid,
+            database: self.pg.database(),
+            role: self.pg.role(),
+            application: self.pg.settings().show("application_name").unwrap_or_default(),
+            address: address.map(|address| address.trim_matches(['[', ']'])),
+            port,
+            began: self.began,
+            transaction,
+            statement,
+            state,
+            waits,
+            query: if is_open { &self.text } else { "<insufficient privilege>" },
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! A session's advisory locks, and how often it has taken each.
+//!
+//! - Session-level locks belong to a separate transaction at the leader. The leader knows who holds a lock;
+//!   only the session counts repeated acquisitions.
+//! - Transaction-level locks are released when the transaction ends, or rolls back to an earlier savepoint.
+
+use phantom_base::{Error, GroupId, Map};
+use phantom_mvcc::Mode;
+use phantom_mvcc::key::RelationId;
+use phantom_sql::internal_requests::{AdvisoryKey, InternalRequest};
+use phantom_types::Datum;
+
+use crate::gateway::{Input, Owner, Part, Start};
+use crate::leader::work::{Advisory, AdvisoryAsk, Finish, Grant, Held, Kept, Level, Work};
+use crate::replication::entry::TxnId;
+use crate::session::slow::Wait;
+use crate::session::state::Session;
+use crate::session::{Below, SessionId, Sessions};
+use crate::span::{Caller, Request};
+
+/// The session-level advisory locks of a session.
+pub struct Locks {
+    /// The transaction that owns the locks.
+    txn: TxnId,
+    /// The leader's grant, once any lock is held.
+    grant: Option<Grant>,
+    /// The hold counts of each lock.
+    taken: Map<AdvisoryKey, Taken>,
+}
+
+/// How often a lock was taken.
+#[derive(Clone, Copy, Default)]
+struct Taken {
+    shared: u32,
+    alone: u32,
+}
+
+impl Taken {
+    fn count(&mut self, is_shared: bool) -> &mut u32 {
+        if is_shared { &mut self.shared } else { &mut self.alone }
+    }
+
+    fn mode(self) -> Option<Mode> {
+        match self {
+            Self { alone: 1.., .. } => Some(Mode::Update),
+            Self { shared: 1.., .. } => Some(Mode::Share),
+            Self { .. } => None,
+        }
+    }
+}
+
+/// The effect of one unlock call.
+enum Unlock {
+    /// The lock was not held.
+    Missing,
+    /// The lock is still held in the same mode.
+    Kept,
+    /// The lock is released or downgraded, which the leader must be told.
+    Left(Option<Mode>),
+}
+
+impl Locks {
+    fn unlock(&mut self, key: AdvisoryKey, is_shared: bool) -> Unlock {
+        let Some(taken) = self.taken.get_mut(&key) else { return Unlock::Missing };
+        let before = taken.mode();
+        let count = taken.count(is_shared);
+        let Some(left) = count.checked_sub(1) else { return Unlock::Missing };
+        *count = left;
+        let mode = taken.mode();
+        if mode.is_none() {
+            self.taken.remove(&key);
+        }
+        if mode == before { Unlock::Kept } else { Unlock::Left(mode) }
+    }
+}
+
+/// The key that an advisory lock has at its leader.
+fn whole_key(key: AdvisoryKey) -> Vec<u8> {
+    let AdvisoryKey { class, object, kind } = key;
+    let parts = [&class.to_be_bytes()[..], &object.to_be_bytes(), &kind.to_be_bytes()];
+    RelationId::ADVISORY.key(&parts.concat())
+}
+
+fn mode_of(is_shared: bool) -> Mode {
+    if is_shared { Mode::Share } else { Mode::Update }
+}
+
+/// The advisory locks of a transaction, in the order in which it took them.
+#[derive(Default)]
+pub struct OwnLocks(Vec<(AdvisoryKey, Mode)>);
+
+impl OwnLocks {
+    /// The number of locks, which a savepoint records.
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn mode(&self, key: AdvisoryKey) -> Option<Mode> {
+        self.0.iter().filter(|(held, _)| *held == key).map(|(_, mode)| *mode).max()
+    }
+
+    fn add(&mut self, key: AdvisoryKey, mode: Mode) {
+        if self.mode(key).is_none_or(|held| held < mode) {
+            self.0.push((key, mode));
+        }
+    }
+
+    /// Drops the locks taken since a savepoint. Returns their keys for the leader, each with the mode still
+    /// held.
+    pub fn go_back(&mut self, savepoint: usize) -> Vec<(Vec<u8>, Option<Mode>)> {
+        let gone = self.0.split_off(savepoint.min(self.0.len()));
+        gone.into_iter().map(|(key, _)| (whole_key(key), self.mode(key))).collect()
+    }
+}
+
+impl Session {
+    /// Identifies the session-level advisory locks at their leader, if there are any.
+    pub fn held(&self) -> Option<Held> {
+        let Locks { txn, grant, .. } = self.locks.as_deref()?;
+        grant.map(|grant| Held { txn: *txn, grant })
+    }
+}
+
+impl Sessions {
+    /// The group whose leader holds the advisory locks. It is the group of all local tables, so a statement
+    /// on those reaches the leader that can verify its session's locks.
+    fn group_of_locks(&self) -> GroupId {
+        self.catalog.group()
+    }
+
+    /// Starts an internal request. Returns its result if no leader is needed.
+    pub(super) fn run_internal_request(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        internal_request: InternalRequest,
+    ) -> Option<Datum> {
+        let ask = match internal_request {
+            InternalRequest::Lock { key, is_shared, waits, .. } => {
+                AdvisoryAsk::Take { key: whole_key(key), mode: mode_of(is_shared), waits }
+            }
+            InternalRequest::Unlock { key, is_shared } => {
+                let locks = self.live.get_mut(&id).and_then(|session| session.locks.as_mut());
+                match locks.map_or(Unlock::Missing, |locks| locks.unlock(key, is_shared)) {
+                    Unlock::Left(mode) => AdvisoryAsk::Leave(vec![(whole_key(key), mode)]),
+                    Unlock::Kept => return Some(internal_request.value(true)),
+                    Unlock::Missing => {
+                        let mode = if is_shared { "ShareLock" } else { "ExclusiveLock" };
+                        self.warn(id, format!("you don't own a lock of type {mode}"));
+                        return Some(internal_request.value(false));
+                    }
+                }
+            }
+            InternalRequest::Sleep(_) => return Some(internal_request.value(true)),
+            InternalRequest::UnlockAll => {
+                let locks = self.live.get_mut(&id).and_then(|session| session.locks.as_mut());
+                let Some(locks) = locks else { return Some(internal_request.value(true)) };
+                let all = std::mem::take(&mut locks.taken).into_keys();
+                AdvisoryAsk::Leave(all.map(|key| (whole_key(key), None)).collect())
+            }
+        };
+        let is_transactions =
+            matches!(internal_request, InternalRequest::Lock { is_transactions: true, .. });
+        self.give_advisory(below, id, ask, is_transactions);
+        None
+    }
+
+    /// Asks the leader whether a session still holds its locks.
+    pub(super) fn ask_for_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
+        self.give_advisory(below, id, AdvisoryAsk::Leave(Vec::new()), false);
+    }
+
+    /// Requests a listing of locks from all leaders.
+    pub(super) fn ask_who_has_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        running
+            .and_then(|it| it.internal_requests.as_mut())
+            .expect("it has internal requests")
+            .is_out = true;
+        let requests = below.leaders.led_groups().into_iter().map(|group| (group, Work::Locks));
+        self.submit_job(below, id, Request::Each(Caller::default(), requests.collect()));
+    }
+
+    fn give_advisory(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        ask: AdvisoryAsk,
+        is_transactions: bool,
+    ) {
+        let group = self.group_of_locks();
+        let catalog_version = self.snapshot().version();
+        let part = if is_transactions {
+            self.whole_part(below, id, group)
+        } else {
+            self.part_of_locks(below, id)
+        };
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        let other = if is_transactions {
+            session.locks.as_ref().map(|locks| locks.txn)
+        } else {
+            session.transaction.as_ref().map(|transaction| transaction.id())
+        };
+        let (pid, held) = (session.pg.identity().pid, session.held());
+        let running = session.running.as_mut().expect("its statement runs");
+        running.is_given = true;
+        running.internal_requests.as_mut().expect("it has internal requests").is_out = true;
+        session.timing.wait(below.now, Some(Wait::Leader));
+        let owner = Owner::Session(id, running.number);
+        let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
+        let work = Work::Advisory(Advisory { beside: other, ask });
+        let part = Some(part);
+        let start = Start {
+            owner,
+            group,
+            catalog_version,
+            work,
+            part,
+            pid,
+            held,
+            lock_timeout_ms,
+            staleness: None,
+        };
+        below.tell(Input::Start(start));
+    }
+
+    /// The state of the transaction that owns the session-level locks, which is created if necessary.
+    fn part_of_locks(&mut self, below: &mut Below<'_>, id: SessionId) -> Part {
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        let locks = session.locks.get_or_insert_with(|| {
+            let txn = below.gateway.next_txn(below.leaders);
+            Box::new(Locks { txn, grant: None, taken: Map::new() })
+        });
+        Part {
+            txn: locks.txn,
+            level: Level::ReadCommitted,
+            read_ts: None,
+            intents: [].into(),
+            finish: Finish::Keep,
+            overlay: phantom_base::sync::Arc::default(),
+            grant: locks.grant,
+        }
+    }
+
+    /// Updates a session's locks from the leader's reply.
+    ///
+    /// # Errors
+    /// `54000` and similar errors, if the transaction cannot continue.
+    pub(super) fn note_locks(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        internal_request: Option<InternalRequest>,
+        kept: Kept,
+    ) -> Result<(), Error> {
+        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let is_done = kept.count > 0;
+        if let Some(InternalRequest::Lock { key, is_shared, is_transactions: true, .. }) =
+            internal_request
+        {
+            let transaction = session.transaction.as_mut().expect("the lock is a part of it");
+            if is_done {
+                transaction.locks.add(key, mode_of(is_shared));
+            }
+            return transaction.keep(GroupId::ROWS, &[], kept).map(|_| ());
+        }
+        let locks = session.locks.as_mut().expect("it has asked about them");
+        locks.grant = kept.grant;
+        if let Some(InternalRequest::Lock { key, is_shared, .. }) = internal_request
+            && is_done
+        {
+            *locks.taken.entry(key).or_default().count(is_shared) += 1;
+        }
+        self.forget_no_locks(below, id);
+        Ok(())
+    }
+
+    /// Ends the transaction that owns the session-level locks, if it holds none.
+    pub(in crate::session) fn forget_no_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let session = self.live.get_mut(&id);
+        if session.is_some_and(|it| it.locks.as_ref().is_some_and(|it| it.taken.is_empty())) {
+            self.leave_locks(below, id);
+        }
+    }
+
+    /// Releases all session-level locks.
+    pub(in crate::session) fn leave_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let locks = self.live.get_mut(&id).and_then(|session| session.locks.take());
+        if let Some(locks) = locks {
+            below.tell(Input::End(locks.txn));
+        }
+    }
+
+    /// Releases the session-level locks at the leader, because the outcome of a lock request will never be
+    /// known. If the session held any, its next statement terminates it.
+    pub(in crate::session) fn doubt_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let locks = self.live.get(&id).and_then(|session| session.locks.as_ref());
+        if let Some(txn) = locks.map(|locks| locks.txn) {
+            below.tell(Input::End(txn));
+        }
+        self.forget_no_locks(below, id);
+    }
+}

@@ -1,0 +1,239 @@
+//! Internal requests that a session completes before its statement runs, such as advisory lock calls. They
+//! run one at a time, at the leader that has the session's locks, and the statement then uses their results.
+//!
+//! A session with advisory locks runs a statement only after a leader has confirmed the locks (`Held`). A
+//! statement that would run on this node alone asks the leader first.
+//!
+//! ```text
+//! locks     a session's advisory locks and their counts
+//! activity  `pg_stat_activity`, `pg_locks`, and signals between sessions
+//! tables    LOCK TABLE
+//! keys      idempotency keys, which a transaction takes before it reads rows
+//! ```
+
+mod activity;
+mod keys;
+pub mod locks;
+pub mod tables;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Nanos, Severity, sqlstate};
+use phantom_sql::internal_requests::InternalRequest;
+use phantom_sql::statement::{Body, Prepared};
+use phantom_sql::system::NOBODYS;
+use phantom_types::Datum;
+
+use super::{Below, SessionId, Sessions};
+use crate::leader::work::Kept;
+
+/// The internal requests of a running statement.
+pub struct InternalRequests {
+    /// The requests in order; `None` is a call with a NULL argument.
+    all: Vec<Option<InternalRequest>>,
+    /// The results of the requests completed so far.
+    pub values: Vec<Datum>,
+    /// Whether a request is outstanding at a leader.
+    pub is_out: bool,
+    /// The end of the current request, if that is a sleep.
+    wakes: Option<Nanos>,
+    /// Whether a leader's reply has confirmed the session's locks.
+    is_sure: bool,
+    /// The listing of locks, if the statement needs one.
+    pub shown: Option<Vec<(Vec<u8>, u64)>>,
+}
+
+impl InternalRequests {
+    /// The current wait, as the wait event type and name of `pg_stat_activity`.
+    pub fn waits_for(&self) -> Option<(&'static str, &'static str)> {
+        match self.all.get(self.values.len())? {
+            Some(InternalRequest::Sleep(_)) => Some(("Timeout", "PgSleep")),
+            Some(_) if self.is_out => Some(("Lock", "advisory")),
+            _ => None,
+        }
+    }
+
+    /// Whether an outstanding request may change session-level locks, so that abandoning it leaves their
+    /// state unknown.
+    pub fn leaves_doubt(&self) -> bool {
+        let next = self.all.get(self.values.len()).copied().flatten();
+        let is_transactions =
+            matches!(next, Some(InternalRequest::Lock { is_transactions: true, .. }));
+        self.is_out && next.is_some() && !is_transactions
+    }
+}
+
+impl Sessions {
+    /// Whether a statement needs internal requests before it runs.
+    pub(super) fn has_internal_requests(&self, id: SessionId, statement: &Prepared) -> bool {
+        let has_locks = self.live.get(&id).is_some_and(|session| session.held().is_some());
+        let is_local = |statement: &Prepared| {
+            let tables = statement.query().map(|planned| &planned.tables);
+            tables.is_some_and(|tables| tables.iter().all(|table| table.colocation == NOBODYS))
+        };
+        statement.has_internal_requests() || has_locks && is_local(statement)
+    }
+
+    /// Starts the internal requests of the running statement. `values` holds the results of those that were
+    /// completed before a schema change made it bind again.
+    pub(super) fn begin_internal_requests(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        values: Vec<Datum>,
+    ) {
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        let eval = session.pg.eval();
+        let running = session.running.as_mut().expect("its statement runs");
+        let statement = running.statement.as_ref().expect("it is one");
+        match statement.internal_requests(&running.parameters, &eval) {
+            Ok(all) => {
+                running.internal_requests = Some(Box::new(InternalRequests {
+                    all,
+                    values,
+                    is_out: false,
+                    wakes: None,
+                    is_sure: false,
+                    shown: None,
+                }));
+                self.go_on_internal_requests(below, id);
+            }
+            Err(error) => self.fail_running(below, id, error),
+        }
+    }
+
+    /// Completes requests locally until one must wait. Runs the statement when none is left.
+    fn go_on_internal_requests(&mut self, below: &mut Below<'_>, id: SessionId) {
+        loop {
+            let session = self.live.get_mut(&id).expect("its statement runs");
+            let has_locks = session.held().is_some();
+            let running = session.running.as_mut().expect("its statement runs");
+            let internal_requests =
+                running.internal_requests.as_mut().expect("it has internal requests");
+            let Some(next) = internal_requests.all.get(internal_requests.values.len()).copied()
+            else {
+                let statement = running.statement.as_ref().expect("it is one");
+                if has_locks && !internal_requests.is_sure {
+                    self.ask_for_locks(below, id);
+                } else if internal_requests.shown.is_none() && statement.asks_for_locks() {
+                    self.ask_who_has_locks(below, id);
+                } else {
+                    self.run_after_internal_requests(below, id);
+                }
+                return;
+            };
+            let value = match next {
+                None => Some(Datum::Null),
+                Some(InternalRequest::Sleep(us)) if us > 0 => return self.sleep(below, id, us),
+                Some(internal_request @ InternalRequest::Sleep(_)) => {
+                    Some(internal_request.value(true))
+                }
+                Some(internal_request) => self.run_internal_request(below, id, internal_request),
+            };
+            let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+            let internal_requests = running.and_then(|running| running.internal_requests.as_mut());
+            match (value, internal_requests) {
+                (Some(value), Some(internal_requests)) => internal_requests.values.push(value),
+                _ => return,
+            }
+        }
+    }
+
+    /// Stores the leaders' listing of locks, and resumes the statement.
+    pub(super) fn locks_shown(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        locks: Vec<(Vec<u8>, u64)>,
+    ) {
+        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let running = session.running.as_mut().expect("the caller looked it up");
+        running.is_given = false;
+        let internal_requests =
+            running.internal_requests.as_mut().expect("the caller looked it up");
+        (internal_requests.is_out, internal_requests.shown) = (false, Some(locks));
+        self.go_on_internal_requests(below, id);
+    }
+
+    /// Suspends a session for `us` microseconds, without blocking others.
+    fn sleep(&mut self, below: &Below<'_>, id: SessionId, us: u64) {
+        let at = below.now.saturating_add(us.saturating_mul(1_000));
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        let running = session.running.as_mut().expect("its statement runs");
+        running.internal_requests.as_mut().expect("it has internal requests").wakes = Some(at);
+        self.wakes.insert((at, id));
+    }
+
+    /// Resumes the sessions whose sleep has ended.
+    pub(super) fn wake(&mut self, below: &mut Below<'_>) {
+        while let Some((at, id)) = self.wakes.first().copied().filter(|(at, _)| *at <= below.now) {
+            self.wakes.remove(&(at, id));
+            let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+            let internal_requests = running.and_then(|running| running.internal_requests.as_mut());
+            // A cancelled session may be running its next statement by now.
+            if let Some(internal_requests) =
+                internal_requests.filter(|internal_requests| internal_requests.wakes == Some(at))
+            {
+                internal_requests.wakes = None;
+                internal_requests.values.push(InternalRequest::Sleep(0).value(true));
+                self.go_on_internal_requests(below, id);
+            }
+        }
+    }
+
+    /// Handles a leader's reply to an internal request.
+    pub(super) fn internal_request_done(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        kept: Kept,
+    ) {
+        let is_done = kept.count > 0;
+        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let running = session.running.as_mut().expect("the caller looked it up");
+        running.is_given = false;
+        let internal_requests =
+            running.internal_requests.as_mut().expect("the caller looked it up");
+        (internal_requests.is_out, internal_requests.is_sure) = (false, true);
+        let internal_request =
+            internal_requests.all.get(internal_requests.values.len()).copied().flatten();
+        if let Some(internal_request) = internal_request {
+            internal_requests.values.push(internal_request.value(is_done));
+        }
+        if let Some(why) = running.cancelled.take() {
+            if internal_request.is_none() {
+                return self.fail_running(below, id, why);
+            }
+            // The cancellation came too late, and the client must learn that it holds the lock.
+            if let Some(deadline) = running.deadline.take() {
+                self.deadlines.remove(&(deadline, id));
+            }
+        }
+        match self.note_locks(below, id, internal_request, kept) {
+            Ok(()) => self.go_on_internal_requests(below, id),
+            Err(error) => self.fail_running(below, id, error),
+        }
+    }
+
+    /// Runs the statement with the results of its internal requests.
+    fn run_after_internal_requests(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        let running = session.running.as_mut().expect("its statement runs");
+        let internal_requests =
+            running.internal_requests.as_ref().expect("it has internal requests");
+        let statement = running.statement.as_ref().expect("it is one");
+        let statement = Arc::new(statement.with_values(&internal_requests.values));
+        running.statement = Some(Arc::clone(&statement));
+        let parameters = Arc::clone(&running.parameters);
+        let Body::Query(planned) = &statement.body else {
+            unreachable!("only queries have internal requests")
+        };
+        self.begin_query(below, id, planned, &parameters);
+    }
+
+    /// Sends a warning to a session's client. The statement continues.
+    pub(super) fn warn(&mut self, id: SessionId, message: String) {
+        let warning = Error::new(sqlstate::WARNING, message).with_severity(Severity::Warning);
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        session.pg.notices(&[warning]);
+    }
+}

@@ -1,0 +1,98 @@
+//! Replication when disks are full: which members get entries, and which proposals are accepted.
+//!
+//! Each heartbeat answer reports whether the member's free space is below its reserve. Such a
+//! member is *spared*: it gets no entries while a responsive majority has enough space, and catches
+//! up from the log later. Without such a majority, only entries that free space are accepted, and
+//! existing entries go to all members. The reserve is large enough for them, and a term's first
+//! entry must commit before any read.
+
+use phantom_base::Nanos;
+
+use super::{Context, Group, Role};
+use crate::progress::{Progress, State};
+use crate::quorum::majority;
+use crate::{Entries, FreeSpace};
+
+impl Group {
+    pub(super) fn with_space<'a>(
+        &'a self,
+        cx: &Context<'_>,
+    ) -> impl Iterator<Item = &'a Progress> + use<'a> {
+        self.heard_of(cx).filter(|f| !f.is_short_of_space())
+    }
+
+    /// The followers heard within an election timeout; a new leader counts all as just heard.
+    fn heard_of<'a>(&'a self, cx: &Context<'_>) -> impl Iterator<Item = &'a Progress> + use<'a> {
+        let (now, patience): (Nanos, Nanos) = (cx.now, cx.limits.election_min_ns);
+        let followers = match &self.role {
+            Role::Leader(leader) => leader.followers.as_slice(),
+            _ => &[],
+        };
+        followers.iter().filter(move |f| now.saturating_sub(f.heard_at) < patience)
+    }
+
+    /// Whether a responsive member has not yet reported its free space in this term. This lasts a
+    /// round trip after an election, or an election timeout if the member is silent.
+    pub fn awaits_space(&self, cx: &Context<'_>) -> bool {
+        self.heard_of(cx).any(|f| f.free_space.is_none())
+    }
+
+    /// Whether entries can commit without the members that are low on space. The leader always
+    /// counts, because its log already holds them.
+    pub(super) fn can_spare_the_short(&self, cx: &Context<'_>) -> bool {
+        1 + self.with_space(cx).count() >= majority(self.members.len())
+    }
+
+    /// Whether this node and a majority have space for proposals. Silence alone does not make a
+    /// majority full.
+    pub(super) fn has_space(&self, cx: &Context<'_>) -> bool {
+        let Role::Leader(leader) = &self.role else { return true };
+        let any_is_short = leader.followers.iter().any(Progress::is_short_of_space);
+        cx.free_space == FreeSpace::Enough && (!any_is_short || self.can_spare_the_short(cx))
+    }
+
+    /// Whether an entry that frees space fits into the reserves of this node and of a majority. A
+    /// spared member does not count, because the entries that it missed would have to fit too.
+    pub(super) fn has_reserve(&self, cx: &Context<'_>) -> bool {
+        let takes_it = |f: &&Progress| match f.free_space {
+            Some(FreeSpace::Enough) => true,
+            Some(FreeSpace::Short) => f.matched >= self.commit,
+            Some(FreeSpace::Scarce | FreeSpace::None) | None => false,
+        };
+        let takers = 1 + self.heard_of(cx).filter(takes_it).count();
+        cx.free_space >= FreeSpace::Short && takers >= majority(self.members.len())
+    }
+
+    /// Probes a member that is low on space, so that it learns the commit index for its entries. If
+    /// the quorum needs it, it gets one append at a time, since it may drop them.
+    pub(super) fn send_to_the_short(
+        &self,
+        follower: &mut Progress,
+        is_needed: bool,
+        entries: &dyn Entries,
+        cx: &mut Context<'_>,
+    ) {
+        match &follower.state {
+            State::Probe { .. } => drop(self.send_append(follower, None, cx)),
+            State::Replicate(window) if is_needed && window.last().is_none() => {
+                self.send_append(follower, Some(entries), cx);
+            }
+            State::Replicate(_) | State::TooFarBehind => {}
+        }
+    }
+
+    pub fn has_transfer_target(&self, cx: &Context<'_>) -> bool {
+        self.with_space(cx).any(|f| matches!(f.state, State::Replicate(_)))
+    }
+
+    pub fn has_successor(&self, cx: &Context<'_>) -> bool {
+        self.with_space(cx).any(|f| f.state != State::TooFarBehind)
+    }
+
+    pub fn may_hand_over(&self, cx: &Context<'_>) -> bool {
+        let last = self.log.last();
+        self.commit == last
+            && self.applied == last
+            && self.with_space(cx).any(|f| f.matched == last)
+    }
+}

@@ -1,0 +1,232 @@
+//! A client's connection and its session in the core.
+
+use std::io;
+
+use phantom_base::{Error, Severity, sqlstate};
+use phantom_node::session::{Protocol, SessionId};
+use phantom_wire::pg::Refusal;
+
+use super::ending::Ending;
+use super::socket::Socket;
+use super::{Fate, Hands, Part, WRITE_BYTES_A_TURN};
+use crate::traffic::Event;
+
+/// The most bytes taken from a session at once.
+const TAKE_BYTES: usize = 256 << 10;
+
+/// The state of a client connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// It has not begun its session.
+    Starting,
+    Serving,
+    /// The client has half-closed; the session answers the input that it has.
+    SaidAll,
+    /// The client's input ended the session, whose final output is still to be sent.
+    Misspoken,
+    /// The final output is sent; input is drained until the client closes.
+    Lingering,
+}
+
+/// Reads a new client's first bytes, then opens a session or refuses it.
+///
+/// A client that leaves before sending anything never takes a session. `part` is updated even if
+/// the connection then fails, so that the caller closes an opened session.
+pub fn greet(
+    protocol: Protocol,
+    part: &mut Part,
+    socket: &mut Socket,
+    hands: &mut Hands<'_>,
+) -> io::Result<Fate> {
+    let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
+    if count == 0 {
+        return Ok(Fate::Closes(Ending::ClientLeft));
+    }
+    let opened = match hands.core.as_deref_mut() {
+        _ if hands.is_starting => Err(starting_up()),
+        Some(core) => core.open_session(protocol, &socket.address),
+        None => return Ok(Fate::Closes(Ending::NoCore)),
+    };
+    match opened {
+        Ok(session) => {
+            hands.opened = Some(session);
+            let mut client = Client::new(session);
+            let fate = client.feed(count, socket, hands);
+            *part = Part::Client(client);
+            fate
+        }
+        Err(error) => {
+            let mut refused = Refused::new(Refusal::new(error));
+            let fate = refused.hear(count, socket, hands);
+            *part = Part::Refused(refused);
+            fate
+        }
+    }
+}
+
+/// PostgreSQL's answer during startup, after which libpq tries its next host.
+fn starting_up() -> Error {
+    Error::new(sqlstate::CANNOT_CONNECT_NOW, "the database system is starting up")
+        .with_severity(Severity::Fatal)
+        .with_hint("A node serves once it has read its log and reached a majority of its cluster.")
+}
+
+/// A client that has a session.
+#[derive(Debug)]
+pub struct Client {
+    pub session: SessionId,
+    /// Bytes that the session has not taken.
+    held: Vec<u8>,
+    phase: Phase,
+}
+
+impl Client {
+    pub fn new(session: SessionId) -> Self {
+        Self { session, held: Vec::new(), phase: Phase::Starting }
+    }
+
+    /// Whether the connection can accept more input now.
+    pub fn wants_bytes(&self) -> bool {
+        match self.phase {
+            Phase::Starting | Phase::Serving => self.held.is_empty(),
+            Phase::SaidAll | Phase::Misspoken => false,
+            Phase::Lingering => true,
+        }
+    }
+
+    /// Reads the socket once and feeds the session.
+    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+        if !self.wants_bytes() {
+            return Ok(Fate::Stays);
+        }
+        let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
+        if self.phase == Phase::Lingering {
+            return Ok(if count == 0 { Fate::Closes(Ending::SessionEnded) } else { Fate::Stays });
+        }
+        self.feed(count, socket, hands)
+    }
+
+    /// Feeds the bytes just read to the session; a count of 0 means EOF.
+    fn feed(
+        &mut self,
+        count: usize,
+        socket: &mut Socket,
+        hands: &mut Hands<'_>,
+    ) -> io::Result<Fate> {
+        let Some(core) = hands.core.as_deref_mut() else { return Ok(Fate::Closes(Ending::NoCore)) };
+        let bytes = hands.buffer.get(..count).unwrap_or_default();
+        if bytes.is_empty() {
+            self.phase = Phase::SaidAll;
+            core.feed_session(self.session, b"");
+        } else {
+            if self.phase == Phase::Starting {
+                core.admit_to_session(self.session, hands.security.admission(socket));
+            }
+            let taken = core.feed_session(self.session, bytes);
+            self.held.extend_from_slice(bytes.get(taken..).unwrap_or_default());
+            if core.session_is_closing(self.session) {
+                self.phase = Phase::Misspoken;
+            }
+        }
+        hands.stirred = true;
+        self.serve(socket, hands)
+    }
+
+    /// Feeds the session any held input, and forwards its events and output.
+    pub fn serve(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+        let Some(core) = hands.core.as_deref_mut() else { return Ok(Fate::Closes(Ending::NoCore)) };
+        if hands.is_draining {
+            core.end_idle_session(self.session);
+        }
+        let mut budget = WRITE_BYTES_A_TURN;
+        loop {
+            if !self.held.is_empty() {
+                let taken = core.feed_session(self.session, &self.held);
+                self.held.drain(..taken);
+                if self.held.is_empty() {
+                    self.held = Vec::new();
+                }
+                if taken > 0 && core.session_is_closing(self.session) {
+                    self.phase = Phase::Misspoken;
+                }
+                hands.stirred |= taken > 0;
+            }
+            while let Some(event) = core.next_session_event(self.session) {
+                let told = Event::Session(self.session, event.id, event.kind, event.body);
+                hands.events.push_back(told);
+            }
+            socket.hand_over(hands.net);
+            socket.flush(hands.net, &mut budget)?;
+            if !socket.has_sent_all() {
+                break;
+            }
+            let Some(out) = core.take_session_out(self.session, TAKE_BYTES) else { break };
+            hands.stirred |= out.goes_on;
+            socket.push(out.bytes);
+        }
+        if self.phase == Phase::Starting && !core.session_is_starting(self.session) {
+            self.phase = Phase::Serving;
+            socket.deadline = None;
+        }
+        let is_over = socket.has_sent_all() && core.session_is_closing(self.session);
+        if is_over && self.phase != Phase::Lingering {
+            if self.phase != Phase::Misspoken || socket.has_ended() {
+                let has_left = self.phase == Phase::SaidAll;
+                let ending = if has_left { Ending::ClientLeft } else { Ending::SessionEnded };
+                return Ok(Fate::Closes(ending));
+            }
+            socket.finish(hands.net)?;
+            self.phase = Phase::Lingering;
+            socket.deadline = Some(hands.now + hands.limits.linger_ns);
+        }
+        Ok(Fate::Stays)
+    }
+}
+
+/// A client that is refused a session, and receives the reason.
+#[derive(Debug)]
+pub struct Refused {
+    refusal: Refusal,
+    is_told: bool,
+}
+
+impl Refused {
+    pub fn new(refusal: Refusal) -> Self {
+        Self { refusal, is_told: false }
+    }
+
+    /// Reads and answers the first message, then drains input until the client closes.
+    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+        let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
+        self.hear(count, socket, hands)
+    }
+
+    fn hear(
+        &mut self,
+        count: usize,
+        socket: &mut Socket,
+        hands: &mut Hands<'_>,
+    ) -> io::Result<Fate> {
+        if count == 0 {
+            return Ok(Fate::Closes(Ending::Refused));
+        }
+        if !self.is_told {
+            let bytes = hands.buffer.get(..count).unwrap_or_default();
+            let mut answer = Vec::new();
+            self.is_told = self.refusal.feed(bytes, &mut answer);
+            socket.push(answer);
+        }
+        self.write(socket, hands)
+    }
+
+    /// Sends the refusal, then shuts down the write side.
+    pub fn write(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+        let had_all = socket.has_sent_all();
+        socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
+        if self.is_told && !had_all && socket.has_sent_all() {
+            socket.finish(hands.net)?;
+            socket.deadline = Some(hands.now + hands.limits.linger_ns);
+        }
+        Ok(Fate::Stays)
+    }
+}

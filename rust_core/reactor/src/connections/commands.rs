@@ -1,0 +1,176 @@
+//! Executes the control plane's commands on connections and on the core.
+//!
+//! A command whose target no longer exists is ignored.
+
+use phantom_base::{Error, Nanos};
+use phantom_node::control;
+
+use super::ending::Ending;
+use super::greeting::framed;
+use super::link::Stream;
+use super::{Conn, Connections, Part};
+use crate::net::{ConnId, Net};
+use crate::traffic::{Command, Event, LinkName, Peer};
+
+impl Connections {
+    /// Executes a command from the control plane.
+    pub(super) fn obey(&mut self, net: &mut dyn Net, command: Command, now: Nanos) {
+        self.stirred = true;
+        match command {
+            Command::Dial { token, to, message } => self.dial(net, token, &to, &message, now),
+            Command::Say(id, message) => {
+                if let Some((socket, greeting)) = self.greeting(id) {
+                    greeting.part();
+                    socket.push(framed(&message));
+                    self.write_one(net, id, now);
+                }
+            }
+            Command::Adopt { conn, peer, link, stream, message } => {
+                self.adopt(net, (conn, peer, link, stream), message, now);
+            }
+            Command::Close(id) => {
+                let is_client = matches!(
+                    self.conns.get(id),
+                    Some(Conn { part: Part::Arrived(_) | Part::Client(_) | Part::Refused(_), .. })
+                );
+                if !is_client {
+                    self.close(net, id, &Ending::Unwanted, now);
+                }
+            }
+            Command::Respond(id, response) => {
+                if let Some(Conn { socket, part: Part::Operator(operator), .. }) =
+                    self.conns.get_mut(id)
+                {
+                    operator.resume(socket, &response);
+                    self.write_one(net, id, now);
+                }
+            }
+            Command::Describe(profile) => {
+                if let Some(core) = &mut self.core {
+                    core.describe(profile.clone());
+                }
+                (self.board.profile, self.board.described_at) = (profile, now);
+            }
+            Command::Cut(peer) => self.link_down(net, peer, &Ending::Unwanted, now),
+            Command::OpenClients => self.is_starting = false,
+            Command::Drain(grace_ns) => {
+                for listener in self.entrance.close_clients() {
+                    net.close_listener(listener);
+                }
+                self.drain_until.get_or_insert(now.saturating_add(grace_ns));
+                for id in self.clients() {
+                    self.serve(net, id, now);
+                }
+            }
+            Command::FinishLinks => {
+                self.links.is_finishing = true;
+                for peer in self.links.peers() {
+                    let streams = self.links.up(peer).map(|link| link.streams);
+                    self.to_write.extend(streams.into_iter().flatten());
+                }
+            }
+            command => self.obey_in_core(command),
+        }
+    }
+
+    fn obey_in_core(&mut self, command: Command) {
+        let Some(core) = &mut self.core else { return };
+        let refused =
+            |token: u64, error: &Error| Event::Ended(token, control::encode_failed(error));
+        let told = |token: u64, it: bool| Event::Ended(token, control::encode_told(it));
+        match command {
+            Command::Resume(session, event, outcome) => {
+                // An answer that does not decode has ended its statement with XX000.
+                let _ = core.resume_session(session, event, &outcome);
+            }
+            Command::ReadRows(token, group, spans) => {
+                if let Err(error) = core.read_rows(token, group, &spans) {
+                    self.events.push_back(refused(token, &error));
+                }
+            }
+            Command::WriteRows(token, group, writes) => {
+                if let Err(error) = core.write_rows(token, group, &writes) {
+                    self.events.push_back(refused(token, &error));
+                }
+            }
+            Command::Barrier(token, group) => core.barrier(group, token),
+            Command::Run(token, text) => core.run(token, &text),
+            // A commit whose commands do not decode expires, and is recovered.
+            Command::Commit(number, commands) => drop(core.command_commit(number, &commands)),
+            Command::LockWaits(token) => core.lock_waits(token),
+            Command::BreakDeadlock(token, group, txn, request) => {
+                core.break_deadlock(token, group, txn, request);
+            }
+            Command::TemporarySchemas(token) => {
+                let schemas = control::encode_bytes(&core.temporary_schemas());
+                self.events.push_back(Event::Ended(token, schemas));
+            }
+            Command::DistributedTables(token) => {
+                let tables = control::encode_bytes(&core.distributed_tables());
+                self.events.push_back(Event::Ended(token, tables));
+            }
+            // Failures of these commands show in the status, as the leader and its
+            // start time.
+            Command::AddGroup(group) => _ = core.add_group(group),
+            Command::Campaign(groups) => drop(core.replication().campaign(&groups, true)),
+            Command::Role(token, name, from) => {
+                self.events.push_back(Event::Ended(token, core.role(&name, &from)));
+            }
+            Command::Leave(token, group, transfer_target) => {
+                let goes = core.replication().leave_to(group, transfer_target).is_ok();
+                self.events.push_back(told(token, goes));
+            }
+            Command::Look(token) => self.events.push_back(told(token, true)),
+            Command::StepDown(group) => drop(core.replication().step_down(group)),
+            Command::Control(peer, message) => core.send_control(peer, message),
+            command => unreachable!("{command:?} is no command of the core"),
+        }
+    }
+
+    /// Adds a connection to a link as a stream. The last stream brings the link up.
+    fn adopt(
+        &mut self,
+        net: &mut dyn Net,
+        (id, greeted, link, number): (ConnId, Peer, LinkName, u8),
+        message: Option<Vec<u8>>,
+        now: Nanos,
+    ) {
+        let Peer { node: peer, incarnation, features } = greeted;
+        if self.greeting(id).is_none() || self.core.is_none() {
+            let why = &Ending::OtherStream;
+            for stream in self.links.give_up(peer, link).into_iter().flatten().flatten() {
+                self.close(net, stream, why, now);
+            }
+            return self.events.push_back(Event::LinkDown(peer, link, why.to_string()));
+        }
+        let Ok(complete) = self.links.add(peer, incarnation, link, (number, id)) else {
+            return self.close(net, id, &Ending::OtherStream, now);
+        };
+        if let Some(conn) = self.conns.get_mut(id) {
+            conn.part = Part::Stream(Stream::new(peer, link, number));
+            if let Some(message) = message {
+                conn.socket.push(framed(&message));
+            }
+        }
+        let Some(streams) = complete else { return self.write_one(net, id, now) };
+        self.link_down(net, peer, &Ending::Replaced, now);
+        let core = self.core.as_mut().expect("seen above");
+        if let Err(error) = core.connected(peer, incarnation, features) {
+            for stream in streams {
+                self.close(net, stream, &Ending::BadFrame(error.to_string()), now);
+            }
+            self.events.push_back(Event::LinkDown(peer, link, error.to_string()));
+            return;
+        }
+        self.links.rise(peer, link, streams);
+        self.events.push_back(Event::LinkUp(peer, link));
+        for stream in streams {
+            if let Some(Conn { socket, part: Part::Stream(part), .. }) = self.conns.get_mut(stream)
+            {
+                part.is_up = true;
+                socket.deadline = None;
+            }
+            self.write_one(net, stream, now);
+        }
+    }
+}

@@ -1,0 +1,287 @@
+//! Accepting and dialling connections: listeners, their connection limits, and `accept` errors.
+
+use std::collections::VecDeque;
+use std::io;
+
+use phantom_base::{Error, Nanos};
+use phantom_node::session;
+
+use super::greeting::Greeting;
+use super::socket::Socket;
+use super::{Conn, Connections, Ending, Limits, Part, broken_listener};
+use crate::net::{ConnId, Hitch, ListenerId, Net};
+use crate::traffic::Event;
+
+/// The most connections that a listener accepts in one turn.
+const ACCEPTS_A_TURN: usize = 64;
+/// How long a listener pauses after running out of descriptors.
+const SHORTAGE_NS: Nanos = 100_000_000;
+/// The minimum interval between reports that a listener is full.
+const SAY_NS: Nanos = 60_000_000_000;
+
+/// The protocol that a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Clients that speak PostgreSQL's protocol.
+    Clients,
+    /// PostgreSQL clients whose sessions start read-only.
+    Readers,
+    /// HTTP clients of the admin API.
+    Operators,
+    /// Other nodes.
+    Peers,
+}
+
+#[derive(Debug)]
+struct ListenerState {
+    kind: Kind,
+    /// The backlog may hold pending connections.
+    is_wanted: bool,
+    is_open: bool,
+    /// The earliest time to retry after running out of descriptors.
+    not_before: Nanos,
+    said_at: Option<Nanos>,
+}
+
+/// The connection limit and count for one kind of listener.
+#[derive(Clone, Copy, Debug)]
+struct Quota {
+    slots: usize,
+    taken: usize,
+}
+
+/// The listeners, indexed by `ListenerId`, and their connection limits.
+#[derive(Debug)]
+pub struct Entrance {
+    states: Vec<ListenerState>,
+    clients: Quota,
+    peers: Quota,
+    operators: Quota,
+    /// The open admin connections, oldest first.
+    oldest_operators: VecDeque<ConnId>,
+}
+
+impl Entrance {
+    /// Starts without listeners, with the given connection limits.
+    pub fn new(limits: &Limits) -> Self {
+        let quota = |slots| {
+            assert!(slots > 0, "a listener lets somebody in");
+            Quota { slots, taken: 0 }
+        };
+        let (clients, peers) = (quota(limits.clients_max), quota(limits.peers_max));
+        let operators = quota(limits.operators_max);
+        Self { states: Vec::new(), clients, peers, operators, oldest_operators: VecDeque::new() }
+    }
+
+    fn quota(&mut self, kind: Kind) -> &mut Quota {
+        match kind {
+            Kind::Operators => &mut self.operators,
+            Kind::Clients | Kind::Readers => &mut self.clients,
+            Kind::Peers => &mut self.peers,
+        }
+    }
+
+    fn is_full(&self, kind: Kind) -> bool {
+        let quota = match kind {
+            Kind::Operators => self.operators,
+            Kind::Clients | Kind::Readers => self.clients,
+            Kind::Peers => self.peers,
+        };
+        quota.taken >= quota.slots
+    }
+
+    fn waits(&self, state: &ListenerState) -> bool {
+        state.is_open && state.is_wanted && !self.is_full(state.kind)
+    }
+
+    /// Records that a listener has pending connections.
+    pub fn is_wanted(&mut self, listener: ListenerId) {
+        if let Some(state) = self.states.get_mut(listener.0 as usize) {
+            state.is_wanted = true;
+        }
+    }
+
+    /// Frees the slot of a closed connection that this listener accepted.
+    pub fn left(&mut self, listener: ListenerId, id: ConnId) {
+        let kind = self.state(listener).kind;
+        self.quota(kind).taken -= 1;
+        if kind == Kind::Operators {
+            self.oldest_operators.retain(|it| *it != id);
+        }
+    }
+
+    /// Whether a pending connection can be accepted now.
+    pub fn may_let_in(&self, now: Nanos) -> bool {
+        self.states.iter().any(|state| self.waits(state) && now >= state.not_before)
+    }
+
+    /// When a listener that ran out of descriptors should retry.
+    pub fn wakes_at(&self) -> Nanos {
+        let waiting = self.states.iter().filter(|state| self.waits(state));
+        waiting.map(|state| state.not_before).min().unwrap_or(Nanos::MAX)
+    }
+
+    fn lets_in(&self, listener: ListenerId, now: Nanos) -> Option<Kind> {
+        let state = self.states.get(listener.0 as usize)?;
+        (self.waits(state) && now >= state.not_before).then_some(state.kind)
+    }
+
+    /// Whether to report that a listener is full; if so, records the time.
+    fn is_to_be_told(&mut self, listener: ListenerId, now: Nanos) -> bool {
+        let Some(state) = self.states.get(listener.0 as usize) else { return false };
+        let is_full = state.is_open && state.is_wanted && self.is_full(state.kind);
+        let is_due = state.said_at.is_none_or(|at| now >= at + SAY_NS);
+        if is_full && is_due {
+            self.state(listener).said_at = Some(now);
+        }
+        is_full && is_due
+    }
+
+    fn state(&mut self, listener: ListenerId) -> &mut ListenerState {
+        self.states.get_mut(listener.0 as usize).expect("a listening socket has a listener")
+    }
+
+    /// Marks all client listeners as closed, and returns them.
+    pub fn close_clients(&mut self) -> Vec<ListenerId> {
+        self.of_clients()
+            .map(|(listener, state)| {
+                state.is_open = false;
+                listener
+            })
+            .collect()
+    }
+
+    fn of_clients(&mut self) -> impl Iterator<Item = (ListenerId, &mut ListenerState)> {
+        let all = self.states.iter_mut().enumerate();
+        all.filter(|(_, state)| matches!(state.kind, Kind::Clients | Kind::Readers)).map(
+            |(at, state)| (ListenerId(u32::try_from(at).expect("a handful of listeners")), state),
+        )
+    }
+}
+
+impl Connections {
+    /// Serves a listening socket. Clients are refused with `57P03` until the control plane admits them.
+    pub fn add_listener(&mut self, listener: ListenerId, kind: Kind) {
+        let states = &mut self.entrance.states;
+        assert_eq!(
+            listener.0 as usize,
+            states.len(),
+            "listeners are added in the order of sockets"
+        );
+        states.push(ListenerState {
+            kind,
+            is_wanted: true,
+            is_open: true,
+            not_before: 0,
+            said_at: None,
+        });
+    }
+
+    /// Accepts pending connections; returns whether it made progress.
+    pub(super) fn let_in(&mut self, net: &mut dyn Net, now: Nanos) -> Result<bool, Error> {
+        let mut moved = false;
+        for at in 0..self.entrance.states.len() {
+            let listener = ListenerId(u32::try_from(at).expect("a handful of listeners"));
+            for _ in 0..ACCEPTS_A_TURN {
+                let Some(kind) = self.entrance.lets_in(listener, now) else {
+                    if self.entrance.is_to_be_told(listener, now) {
+                        self.events.push_back(Event::ListenerFull(listener));
+                    }
+                    break;
+                };
+                match net.accept(listener) {
+                    Ok((id, from)) => {
+                        moved = true;
+                        self.entrance.quota(kind).taken += 1;
+                        let filter = self.security.filter(kind);
+                        let socket = Socket::new(id, Some(listener), from, filter);
+                        self.admit(socket, kind, now);
+                        if kind == Kind::Operators {
+                            self.keep_a_slot(net, now);
+                            self.entrance.oldest_operators.push_back(id);
+                        }
+                    }
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                        self.entrance.state(listener).is_wanted = false;
+                    }
+                    Err(error) => {
+                        moved = true;
+                        match Hitch::of(&error) {
+                            Hitch::OneClient => {}
+                            Hitch::Shortage => {
+                                self.entrance.state(listener).not_before = now + SHORTAGE_NS;
+                            }
+                            Hitch::Broken => return Err(broken_listener(&error)),
+                        }
+                        self.events.push_back(Event::AcceptFailed(listener, error.to_string()));
+                    }
+                }
+            }
+        }
+        Ok(moved)
+    }
+
+    /// At the admin connection limit, closes the oldest one that awaits no response. Anyone may
+    /// connect there, and a load balancer whose health checks were locked out would end all
+    /// sessions on all nodes.
+    fn keep_a_slot(&mut self, net: &mut dyn Net, now: Nanos) {
+        if !self.entrance.is_full(Kind::Operators) {
+            return;
+        }
+        let is_owed_nothing = |id: &ConnId| {
+            let part = self.conns.get(*id).map(|conn| &conn.part);
+            matches!(part, Some(Part::Operator(operator)) if !operator.is_owed_an_answer())
+        };
+        if let Some(id) = self.entrance.oldest_operators.iter().copied().find(is_owed_nothing) {
+            self.close(net, id, &Ending::TookTooLong, now);
+        }
+    }
+
+    fn admit(&mut self, mut socket: Socket, kind: Kind, now: Nanos) {
+        let id = socket.id;
+        // Writability is not assumed: it arrives as one edge-triggered event.
+        let Limits { handshake_ns, startup_ns, .. } = self.limits;
+        let (part, patience) = match kind {
+            Kind::Peers => (Part::Greeting(Greeting::new(None)), handshake_ns),
+            Kind::Operators => (Part::Operator(Box::default()), handshake_ns),
+            Kind::Clients => (Part::Arrived(session::Protocol::Pg), startup_ns),
+            Kind::Readers => (Part::Arrived(session::Protocol::PgRead), startup_ns),
+        };
+        socket.deadline = Some(now + patience);
+        self.conns.put(id, Conn { socket, part, is_queued: false });
+        self.queue(id);
+    }
+
+    /// Connects to a peer, and queues the first message.
+    pub(super) fn dial(
+        &mut self,
+        net: &mut dyn Net,
+        token: u64,
+        to: &str,
+        message: &[u8],
+        now: Nanos,
+    ) {
+        match net.dial(to) {
+            Ok(id) => {
+                let mut socket = Socket::new(id, None, to.to_owned(), self.security.dial_filter());
+                socket.deadline = Some(now + self.limits.handshake_ns);
+                socket.push(super::greeting::framed(message));
+                let part = Part::Greeting(Greeting::new(Some(token)));
+                self.conns.put(id, Conn { socket, part, is_queued: false });
+                self.queue(id);
+            }
+            Err(error) => {
+                let why = error.to_string();
+                self.events.push_back(Event::DialFailed { token, why, is_refused: false });
+            }
+        }
+    }
+
+    /// Looks up a peer connection that is still in its handshake.
+    pub(super) fn greeting(&mut self, id: ConnId) -> Option<(&mut Socket, &mut Greeting)> {
+        match self.conns.get_mut(id)? {
+            Conn { socket, part: Part::Greeting(greeting), .. } => Some((socket, greeting)),
+            _ => None,
+        }
+    }
+}

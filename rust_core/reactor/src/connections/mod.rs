@@ -1,0 +1,642 @@
+//! Connection handling and the order of a turn, independent of the network implementation.
+//!
+//! A turn is one iteration of the event loop. It handles readiness events, control plane commands
+//! and timers; accepts connections; reads each socket once, links before clients; polls the core;
+//! and writes the core's output. Each of these rules has a test:
+//!
+//! - A connection is read only once its earlier input has been consumed. This applies back-pressure
+//!   to a client that sends too fast or does not read.
+//! - Output stays in order, and is sent completely before the node closes a connection.
+//! - A client that half-closes still gets responses to its earlier requests. After a protocol
+//!   error, input is drained for a while: closing at once would reset the connection and lose the
+//!   error message.
+//! - A listener has a connection limit. Further connections wait in the kernel's backlog.
+//! - A turn reads a bounded number of bytes per socket, links first. TLS handshakes are bounded by
+//!   count and time, so a thousand reconnecting clients stop no heartbeat.
+//! - Closing a connection releases its session, its link and its listener slot.
+//! - A turn that asks to sleep leaves no work: an immediate second turn does nothing.
+//!
+//! ```text
+//! reading    which sockets a turn reads, and its budget for handshakes
+//! socket     a socket's readiness and buffers
+//! entrance   listeners and connection limits
+//! security   encryption and authentication policy
+//! client     a client's connection and its session
+//! operators  HTTP connections of the admin listener
+//! greeting   the handshake between nodes
+//! link       the streams between two nodes
+//! distrust   reports of failed TLS handshakes between nodes
+//! commands   commands from the control plane
+//! ending     reasons for closing a connection
+//! turn       the result and timing of a turn
+//! ```
+
+mod client;
+mod commands;
+mod distrust;
+mod ending;
+mod entrance;
+mod greeting;
+mod link;
+mod operators;
+mod reading;
+mod security;
+mod socket;
+mod turn;
+
+use std::collections::VecDeque;
+use std::io;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, Error, Map, Nanos, NodeId, Set, sqlstate};
+use phantom_node::core::{Effects, NodeCore};
+use phantom_node::session::{Protocol, SessionId};
+
+use crate::net::{ConnId, Net, Ready};
+use crate::slots::Slots;
+use crate::traffic::{Command, Event};
+use client::{Client, Refused};
+use distrust::Distrust;
+pub use ending::{Ending, Endings};
+use entrance::Entrance;
+pub use entrance::Kind;
+use greeting::Greeting;
+use link::{Links, Stream};
+use operators::{Board, Operator};
+pub use security::Security;
+use socket::Socket;
+pub use turn::{Laps, Turn};
+
+/// How much of a socket is read at once, in bytes.
+const READ_BYTES: usize = 64 << 10;
+/// How much is written to a socket in a turn, in bytes.
+const WRITE_BYTES_A_TURN: usize = 256 << 10;
+/// The delay before retrying peer input that the core could not accept.
+const FULL_NS: Nanos = 5_000_000;
+
+/// Connection limits and timeouts.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// The most client connections; further ones wait in the backlog.
+    pub clients_max: usize,
+    /// The most incoming peer connections.
+    pub peers_max: usize,
+    /// The most connections to the admin listener.
+    pub operators_max: usize,
+    /// How long a client may take to begin its session.
+    pub startup_ns: Nanos,
+    /// The timeout for a peer connection to join a link, and for an admin connection's first
+    /// request.
+    pub handshake_ns: Nanos,
+    /// How long input is drained after a final response, so that the client can read it.
+    pub linger_ns: Nanos,
+    /// How long a link's second stream may stay open after EOF on the first.
+    pub other_stream_ns: Nanos,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        const S: Nanos = 1_000_000_000;
+        Self {
+            clients_max: 20_000,
+            peers_max: 1_024,
+            operators_max: 1_024,
+            startup_ns: 60 * S,
+            handshake_ns: 5 * S,
+            linger_ns: 2 * S,
+            other_stream_ns: S,
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Part {
+    /// A client that has sent nothing yet, with its listener's protocol.
+    Arrived(Protocol),
+    Client(Client),
+    Refused(Refused),
+    Greeting(Greeting),
+    Stream(Stream),
+    Operator(Box<Operator>),
+}
+
+#[derive(Debug)]
+struct Conn {
+    socket: Socket,
+    part: Part,
+    /// It is in a queue to be read.
+    is_queued: bool,
+}
+
+/// What becomes of a connection after a step.
+#[derive(Debug, PartialEq, Eq)]
+enum Fate {
+    Stays,
+    /// The peer has sent EOF on this stream.
+    Ended,
+    Closes(Ending),
+}
+
+/// The shared state that a step of one connection can use.
+struct Hands<'a> {
+    net: &'a mut dyn Net,
+    core: Option<&'a mut NodeCore>,
+    events: &'a mut VecDeque<Event>,
+    buffer: &'a mut [u8],
+    limits: Limits,
+    security: &'a Security,
+    board: &'a mut Board,
+    now: Nanos,
+    is_starting: bool,
+    is_draining: bool,
+    /// Something went into the core.
+    stirred: bool,
+    /// The session that the connection has now.
+    opened: Option<SessionId>,
+}
+
+/// All connections of a node.
+pub struct Connections {
+    limits: Limits,
+    board: Board,
+    security: Security,
+    entrance: Entrance,
+    conns: Slots<Conn>,
+    core: Option<NodeCore>,
+    sessions: Map<SessionId, ConnId>,
+    links: Links,
+    timers: Set<(Nanos, ConnId)>,
+    /// Connections with something to be read.
+    peers_to_read: VecDeque<ConnId>,
+    clients_to_read: VecDeque<ConnId>,
+    /// Connections that may have something to send, and a socket that takes it.
+    to_write: Set<ConnId>,
+    /// Streams with bytes that the core would not take.
+    holding: Set<ConnId>,
+    buffer: Vec<u8>,
+    events: VecDeque<Event>,
+    /// The node does not serve clients yet.
+    is_starting: bool,
+    /// The drain deadline. Sessions end as soon as they are idle, and all are closed at this time.
+    drain_until: Option<Nanos>,
+    has_told_of_the_end: bool,
+    /// Something went into the core since it was driven last.
+    stirred: bool,
+    endings: Endings,
+    distrust: Distrust,
+    /// The clock that times turns, if timing is enabled.
+    clock: Option<Arc<dyn Clock>>,
+}
+
+impl Connections {
+    /// Starts without listeners or a core.
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            security: Security::default(),
+            board: Board::default(),
+            entrance: Entrance::new(&limits),
+            conns: Slots::default(),
+            core: None,
+            sessions: Map::new(),
+            links: Links::default(),
+            timers: Set::new(),
+            peers_to_read: VecDeque::new(),
+            clients_to_read: VecDeque::new(),
+            to_write: Set::new(),
+            holding: Set::new(),
+            buffer: vec![0; READ_BYTES],
+            events: VecDeque::new(),
+            is_starting: true,
+            drain_until: None,
+            has_told_of_the_end: false,
+            stirred: false,
+            endings: Endings::default(),
+            distrust: Distrust::default(),
+            clock: None,
+        }
+    }
+
+    /// Sets the security policy for new connections. Existing ones keep their encryption.
+    pub fn secure(&mut self, security: Security) {
+        self.security = security;
+    }
+
+    /// Attaches the core, which links and sessions require.
+    pub fn attach(&mut self, core: NodeCore) {
+        assert!(self.core.is_none(), "one core for a node's life");
+        self.core = Some(core);
+        self.stirred = true;
+    }
+
+    /// The core, if attached. The caller may give it work, so the next turn will not sleep.
+    pub fn core(&mut self) -> Option<&mut NodeCore> {
+        self.stirred = true;
+        self.core.as_mut()
+    }
+
+    /// The core, for inspection. Unlike `core`, this does not schedule a turn.
+    pub fn look(&mut self) -> Option<&mut NodeCore> {
+        self.core.as_mut()
+    }
+
+    /// Detaches and returns the core.
+    pub fn detach(&mut self) -> Option<NodeCore> {
+        self.core.take()
+    }
+
+    /// Takes the pending events for the control plane.
+    pub fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.events).into()
+    }
+
+    /// Times turns from now on.
+    pub fn timed_by(&mut self, clock: Arc<dyn Clock>) {
+        self.clock = Some(clock);
+    }
+
+    /// How many connections have ended, by reason.
+    pub fn endings(&self) -> &Endings {
+        &self.endings
+    }
+
+    /// How many health checks have told a load balancer to send clients here.
+    pub fn invitations(&self) -> u64 {
+        self.board.invitations
+    }
+
+    /// How many connections there are, how many of them have sessions, and how many links are up.
+    pub fn counts(&self) -> (usize, usize, usize) {
+        (self.conns.len(), self.sessions.len(), self.links.len())
+    }
+
+    /// The connection that carries a stream of a link that is up.
+    pub fn stream(&self, peer: NodeId, stream: u8) -> Option<ConnId> {
+        self.links.conn(peer, stream)
+    }
+
+    /// Runs one turn of the event loop.
+    ///
+    /// # Errors
+    /// Errors that are fatal to the node: a failed sync, corruption, a broken listener.
+    pub fn turn(
+        &mut self,
+        net: &mut dyn Net,
+        ready: &[Ready],
+        commands: Vec<Command>,
+        now: Nanos,
+    ) -> Result<Turn, Error> {
+        let mut laps = Laps::begin(self.clock.as_deref());
+        let mut moved = !ready.is_empty() || !commands.is_empty();
+        for word in ready {
+            self.hear(net, *word, now);
+        }
+        for command in commands {
+            self.obey(net, command, now);
+        }
+        moved |= self.ring_timers(net, now);
+        laps.end(self.clock.as_deref());
+        moved |= self.let_in(net, now)?;
+        moved |= self.read(net, now);
+        moved |= self.feed_held(net, now);
+        laps.end(self.clock.as_deref());
+        let core_ns = self.drive(net, now, &mut moved)?;
+        laps.end(self.clock.as_deref());
+        moved |= self.write(net, now);
+        self.tell_of_the_end();
+        laps.end(self.clock.as_deref());
+        Ok(Turn { moved, sleep_ns: self.sleep_ns(now, core_ns), laps })
+    }
+
+    fn sleep_ns(&self, now: Nanos, core_ns: Nanos) -> Nanos {
+        let has_more = self.stirred
+            || !self.peers_to_read.is_empty()
+            || !self.clients_to_read.is_empty()
+            || !self.to_write.is_empty()
+            || self.entrance.may_let_in(now);
+        if has_more {
+            return 0;
+        }
+        let timer = self.timers.first().map_or(Nanos::MAX, |(at, _)| at.saturating_sub(now));
+        let full = if self.holding.is_empty() { Nanos::MAX } else { FULL_NS };
+        let drained = self.drain_until.filter(|_| !self.has_told_of_the_end);
+        let ends = [self.entrance.wakes_at(), drained.unwrap_or(Nanos::MAX)];
+        let due = ends.map(|at| at.saturating_sub(now)).into_iter().fold(Nanos::MAX, Nanos::min);
+        core_ns.min(timer).min(full).min(due)
+    }
+
+    fn split<'a>(
+        &'a mut self,
+        net: &'a mut dyn Net,
+        now: Nanos,
+    ) -> (&'a mut Slots<Conn>, Hands<'a>) {
+        let hands = Hands {
+            net,
+            core: self.core.as_mut(),
+            events: &mut self.events,
+            buffer: &mut self.buffer,
+            limits: self.limits,
+            security: &self.security,
+            board: &mut self.board,
+            now,
+            is_starting: self.is_starting,
+            is_draining: self.drain_until.is_some(),
+            stirred: false,
+            opened: None,
+        };
+        (&mut self.conns, hands)
+    }
+
+    /// Does a step of a connection, and what follows from it.
+    fn step(
+        &mut self,
+        net: &mut dyn Net,
+        now: Nanos,
+        id: ConnId,
+        step: impl FnOnce(&mut Conn, &mut Hands<'_>) -> io::Result<Fate>,
+    ) {
+        let (conns, mut hands) = self.split(net, now);
+        let Some(conn) = conns.get_mut(id) else { return };
+        let fate = step(conn, &mut hands)
+            .unwrap_or_else(|error| Fate::Closes(Ending::of(&error, conn.socket.filter())));
+        let (stirred, opened) = (hands.stirred, hands.opened);
+        self.stirred |= stirred;
+        if let Some(session) = opened {
+            self.sessions.insert(session, id);
+        }
+        match fate {
+            Fate::Closes(why) => self.close(net, id, &why, now),
+            Fate::Ended => self.stream_ended(net, id, now),
+            Fate::Stays => self.queue(id),
+        }
+    }
+
+    /// Updates a connection's entries in the read queue, write set and timers.
+    fn queue(&mut self, id: ConnId) {
+        let Some(Conn { socket, part, is_queued }) = self.conns.get_mut(id) else { return };
+        let wants_bytes = match part {
+            Part::Client(client) => client.wants_bytes(),
+            Part::Arrived(_) | Part::Refused(_) => true,
+            Part::Operator(operator) => operator.wants_bytes(),
+            Part::Greeting(greeting) => greeting.wants_bytes(),
+            Part::Stream(stream) => {
+                if stream.holds() {
+                    self.holding.insert(id);
+                }
+                stream.wants_bytes()
+            }
+        };
+        if socket.has_to_read() && wants_bytes && !*is_queued {
+            *is_queued = true;
+            let is_clients = !matches!(part, Part::Greeting(_) | Part::Stream(_));
+            let queue =
+                if is_clients { &mut self.clients_to_read } else { &mut self.peers_to_read };
+            queue.push_back(id);
+        }
+        if socket.can_send() {
+            self.to_write.insert(id);
+        }
+        if socket.timer != socket.deadline {
+            if let Some(at) = socket.timer {
+                self.timers.remove(&(at, id));
+            }
+            if let Some(at) = socket.deadline {
+                self.timers.insert((at, id));
+            }
+            socket.timer = socket.deadline;
+        }
+    }
+
+    fn hear(&mut self, net: &mut dyn Net, word: Ready, now: Nanos) {
+        let (id, writable) = match word {
+            Ready::Accept(listener) => return self.entrance.is_wanted(listener),
+            Ready::Conn { conn, readable, writable, ended } => {
+                let Some(Conn { socket, .. }) = self.conns.get_mut(conn) else { return };
+                socket.may_read |= readable | ended;
+                socket.may_write |= writable;
+                socket.is_ending |= ended;
+                (conn, writable)
+            }
+            Ready::Sent(conn) => {
+                let Some(Conn { socket, .. }) = self.conns.get_mut(conn) else { return };
+                socket.take_back(net);
+                (conn, true)
+            }
+        };
+        self.queue(id);
+        if writable {
+            self.write_one(net, id, now);
+        }
+    }
+
+    /// Polls the core and dispatches its effects; returns how long it can sleep.
+    fn drive(&mut self, net: &mut dyn Net, now: Nanos, moved: &mut bool) -> Result<Nanos, Error> {
+        self.stirred = false;
+        let Some(core) = &mut self.core else { return Ok(Nanos::MAX) };
+        let effects: Effects = core.poll()?;
+        *moved |= effects.moved;
+        let events = &mut self.events;
+        if !effects.elections.is_empty() {
+            events.push_back(Event::ElectionDue(effects.elections));
+        }
+        events.extend(effects.events.into_iter().map(Event::Core));
+        events.extend(effects.control.into_iter().map(|(peer, it)| Event::Control(peer, it)));
+        let asked = effects.asked.into_iter();
+        events.extend(asked.map(|(id, it)| Event::Session(id, it.id, it.kind, it.body)));
+        events.extend(effects.rows.into_iter().map(|(token, end)| Event::Ended(token, end)));
+        for (peer, stream) in effects.out {
+            if let Some(id) = self.links.conn(peer, stream)
+                && self.conns.get(id).is_some_and(|conn| conn.socket.may_write)
+            {
+                self.to_write.insert(id);
+            }
+        }
+        for peer in effects.silent {
+            let why = Ending::Lost("the peer is silent and holds locks".to_owned());
+            self.link_down(net, peer, &why, now);
+        }
+        for session in effects.sessions {
+            if let Some(id) = self.sessions.get(&session).copied() {
+                self.serve(net, id, now);
+            }
+        }
+        Ok(effects.sleep_ns)
+    }
+
+    /// Forwards a session's events and output.
+    fn serve(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
+        self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
+            Part::Client(client) => client.serve(socket, hands),
+            Part::Arrived(_) if hands.is_draining => Ok(Fate::Closes(Ending::Drained)),
+            _ => Ok(Fate::Stays),
+        });
+    }
+
+    /// Sends what sockets take.
+    fn write(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
+        let ids = std::mem::take(&mut self.to_write);
+        let moved = !ids.is_empty();
+        for id in ids {
+            self.write_one(net, id, now);
+        }
+        moved
+    }
+
+    fn write_one(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
+        let is_finishing = self.links.is_finishing;
+        let mut has_more = false;
+        self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
+            Part::Client(client) => client.serve(socket, hands),
+            Part::Arrived(_) => {
+                // Only the filter can have output yet, such as a TLS handshake.
+                socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
+                Ok(Fate::Stays)
+            }
+            Part::Operator(operator) => operator.serve(socket, hands),
+            Part::Refused(refused) => refused.write(socket, hands),
+            Part::Greeting(greeting) => greeting.write(socket, hands),
+            Part::Stream(stream) => {
+                has_more = stream.write(socket, hands, is_finishing)?;
+                Ok(Fate::Stays)
+            }
+        });
+        if has_more && self.conns.get(id).is_some() {
+            self.to_write.insert(id);
+        }
+    }
+
+    /// Retries feeding the core the peer bytes that it could not accept earlier.
+    fn feed_held(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
+        let mut moved = false;
+        for id in std::mem::take(&mut self.holding) {
+            self.step(net, now, id, |Conn { part, .. }, hands| {
+                let Part::Stream(stream) = part else { return Ok(Fate::Stays) };
+                let fate = stream.feed_held(hands);
+                moved |= hands.stirred || fate != Fate::Stays;
+                Ok(fate)
+            });
+        }
+        moved
+    }
+
+    fn ring_timers(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
+        let mut moved = false;
+        if self.drain_until.is_some_and(|at| now >= at) {
+            for id in self.clients() {
+                moved = true;
+                self.close(net, id, &Ending::GraceOver, now);
+            }
+        }
+        while let Some((at, id)) = self.timers.first().copied()
+            && at <= now
+        {
+            moved = true;
+            self.timers.remove(&(at, id));
+            let Some(conn) = self.conns.get_mut(id) else { continue };
+            conn.socket.timer = None;
+            self.close(net, id, &Ending::TookTooLong, now);
+        }
+        moved
+    }
+
+    fn clients(&self) -> Vec<ConnId> {
+        let is_client = |id: &ConnId| {
+            let part = self.conns.get(*id).map(|conn| &conn.part);
+            matches!(part, Some(Part::Arrived(_) | Part::Client(_) | Part::Refused(_)))
+        };
+        self.conns.ids().into_iter().filter(is_client).collect()
+    }
+
+    /// Closes a connection, and lets go what it held.
+    fn close(&mut self, net: &mut dyn Net, id: ConnId, why: &Ending, now: Nanos) {
+        let Some(Conn { mut socket, part, .. }) = self.conns.remove(id) else { return };
+        socket.say_goodbye(net);
+        net.close(id);
+        self.endings.count(why);
+        if let Some(at) = socket.timer {
+            self.timers.remove(&(at, id));
+        }
+        self.to_write.remove(&id);
+        self.holding.remove(&id);
+        if let Some(listener) = socket.listener {
+            self.entrance.left(listener, id);
+        }
+        if let Part::Greeting(Greeting { dial, .. }) = &part
+            && let Ending::BadTls(why) = why
+        {
+            let event = self.distrust.tell(&socket.address, dial.is_some(), why, now);
+            self.events.extend(event);
+        }
+        match part {
+            Part::Client(client) => {
+                self.sessions.remove(&client.session);
+                if let Some(core) = &mut self.core {
+                    core.close_session(client.session);
+                    self.stirred = true;
+                }
+            }
+            Part::Greeting(Greeting { dial: Some(token), .. }) => {
+                let is_refused = matches!(why, Ending::BadTls(_));
+                let why = why.to_string();
+                self.events.push_back(Event::DialFailed { token, why, is_refused });
+            }
+            Part::Stream(stream) if stream.is_up => self.link_down(net, stream.peer, why, now),
+            Part::Stream(Stream { peer, link, .. }) => {
+                // The stream belonged to an incomplete link.
+                if let Some(streams) = self.links.give_up(peer, link) {
+                    for other in streams.into_iter().flatten() {
+                        self.close(net, other, why, now);
+                    }
+                    self.events.push_back(Event::LinkDown(peer, link, why.to_string()));
+                }
+            }
+            Part::Arrived(_) | Part::Refused(_) | Part::Operator(_) | Part::Greeting(_) => {}
+        }
+    }
+
+    /// Takes a link down: all its streams close.
+    fn link_down(&mut self, net: &mut dyn Net, peer: NodeId, why: &Ending, now: Nanos) {
+        let Some(link) = self.links.take(peer) else { return };
+        for id in link.streams {
+            if let Some(Conn { part: Part::Stream(stream), .. }) = self.conns.get_mut(id) {
+                stream.is_up = false;
+            }
+            self.close(net, id, why, now);
+        }
+        if let Some(core) = &mut self.core {
+            core.disconnected(peer);
+            self.stirred = true;
+        }
+        self.events.push_back(Event::LinkDown(peer, link.name, why.to_string()));
+    }
+
+    /// Handles EOF on one stream. The peer's last messages may still arrive on the other.
+    fn stream_ended(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
+        let Some(Conn { part: Part::Stream(stream), .. }) = self.conns.get(id) else { return };
+        let peer = stream.peer;
+        let Some(link) = self.links.up(peer) else { return };
+        link.ended += 1;
+        if link.ended == link.streams.len() {
+            return self.link_down(net, peer, &Ending::HungUp, now);
+        }
+        for other in link.streams {
+            if let Some(Conn { socket, part: Part::Stream(stream), .. }) = self.conns.get_mut(other)
+                && !stream.has_said_all
+            {
+                socket.deadline = Some(now + self.limits.other_stream_ns);
+                self.queue(other);
+            }
+        }
+    }
+
+    fn tell_of_the_end(&mut self) {
+        if self.drain_until.is_some() && !self.has_told_of_the_end && self.clients().is_empty() {
+            self.has_told_of_the_end = true;
+            self.events.push_back(Event::ClientsGone);
+        }
+    }
+}
+
+fn broken_listener(error: &io::Error) -> Error {
+    Error::new(sqlstate::IO_ERROR, format!("a listener takes no connections: {error}"))
+}

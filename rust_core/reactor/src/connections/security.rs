@@ -1,0 +1,105 @@
+//! The encryption and authentication policy for incoming and outgoing connections.
+//!
+//! - A client certificate names the client's role. Without one, the role's password is required.
+//! - Local clients are trusted by default, encrypted or not. An insecure node trusts all clients.
+//! - A remote connection must be encrypted before authentication starts.
+//! - If this node has a certificate, peer connections use mutual TLS.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use phantom_base::{Error, Severity, sqlstate};
+use phantom_wire::pg::Admission;
+
+use super::entrance::Kind;
+use super::socket::Socket;
+use crate::filter::{Certificates, Filter};
+
+/// The encryption and authentication policy for connections.
+#[derive(Clone, Debug, Default)]
+pub struct Security {
+    /// The TLS certificates; without them, no connection is encrypted.
+    pub certificates: Option<Arc<Certificates>>,
+    /// Trusts every client without authentication.
+    pub is_insecure: bool,
+    /// Requires authentication from local clients too.
+    pub distrusts_loopback: bool,
+}
+
+impl Security {
+    /// The filter for an incoming connection.
+    pub(super) fn filter(&self, kind: Kind) -> Filter {
+        match (&self.certificates, kind) {
+            (None, _) => Filter::Plain,
+            (Some(certificates), Kind::Clients | Kind::Readers) => Filter::detector(certificates),
+            (Some(certificates), Kind::Operators) => Filter::http(certificates),
+            (Some(certificates), Kind::Peers) => Filter::tls(certificates.peer_side()),
+        }
+    }
+
+    /// The filter for an outgoing connection to a peer.
+    pub(super) fn dial_filter(&self) -> Filter {
+        let certificates = self.certificates.as_ref();
+        certificates.map_or(Filter::Plain, |it| Filter::tls(it.dial_side()))
+    }
+
+    /// Decides how a client must authenticate, from its address and TLS state.
+    pub(super) fn admission(&self, socket: &Socket) -> Admission {
+        let encryption = socket.filter().encryption();
+        let shown = encryption.and_then(|tls| tls.other());
+        let own = self.certificates.as_ref().map(|it| it.own());
+        match shown {
+            Some(it) if it.is_node => {
+                refused(format!("the certificate of node \"{}\" is no client's", it.name), CLIENT)
+            }
+            Some(it) if own.is_some_and(|own| own.cluster != it.cluster) => {
+                let (name, cluster) = (&it.name, &it.cluster);
+                refused(format!("the certificate of \"{name}\" is for \"{cluster}\""), CLIENT)
+            }
+            Some(it) => Admission::Role(it.name.clone()),
+            None if self.is_insecure => Admission::Anyone,
+            None if !self.distrusts_loopback && is_loopback(&socket.address) => Admission::Anyone,
+            None => match encryption {
+                Some(tls) => Admission::Password(tls.end_point().map(<[u8]>::to_vec)),
+                // A Unix socket cannot be eavesdropped on.
+                None if is_path(&socket.address) => Admission::Password(None),
+                None => refused(
+                    "a connection from elsewhere must be encrypted".to_owned(),
+                    "Connect with sslmode=verify-full, and a password or a client certificate.",
+                ),
+            },
+        }
+    }
+}
+
+const CLIENT: &str = "`phantomdb cert client` makes one for a role.";
+
+fn refused(why: String, hint: &str) -> Admission {
+    let code = sqlstate::INVALID_AUTHORIZATION_SPECIFICATION;
+    Admission::Nobody(Error::new(code, why).with_severity(Severity::Fatal).with_hint(hint))
+}
+
+/// Whether a connection comes from this machine.
+fn is_loopback(address: &str) -> bool {
+    address.parse().map_or(true, |it: SocketAddr| it.ip().to_canonical().is_loopback())
+}
+
+/// Whether it comes by a socket of the file system: it has no numeric address then.
+fn is_path(address: &str) -> bool {
+    address.parse::<SocketAddr>().is_err()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_comes_from_this_machine_is_loopback() {
+        for near in ["127.0.0.1:1", "127.9.0.1:80", "[::1]:5", "[::ffff:127.0.0.1]:7", "local"] {
+            assert!(is_loopback(near), "{near}");
+        }
+        for far in ["10.0.0.1:1", "0.0.0.0:1", "[::]:5", "[::ffff:10.0.0.1]:7", "[fe80::1]:7"] {
+            assert!(!is_loopback(far), "{far}");
+        }
+    }
+}
