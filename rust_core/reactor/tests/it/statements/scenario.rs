@@ -27,6 +27,8 @@ const LINKS_ARE_EMPTY_NS: Nanos = 11_000 * MS;
 const SQL_WAITS_MAX: Nanos = 6_000 * MS;
 /// The longest that a coordinator hangs: recovery has taken over meanwhile.
 const COORDINATOR_WAITS_MAX: Nanos = 3_000 * MS;
+/// Faults are this many times rarer with shards, or hardly any transaction would find all of its leaders.
+const SHARDED_RARITY: u64 = 4;
 
 struct Run {
     cluster: Cluster,
@@ -52,16 +54,17 @@ impl Run {
         let mut workload = Workload::new(NODES as usize);
         (0..NODES as usize).for_each(|n| cluster.start(n));
         prepare(&mut cluster);
-        let trouble = Trouble::draw(&mut cluster, 1);
-        workload.impatience = strength(&mut cluster.random, 100, 2_000);
+        let rarity = if shards > 0 { SHARDED_RARITY } else { 1 };
+        let trouble = Trouble::draw(&mut cluster, rarity);
+        workload.impatience = rarity * strength(&mut cluster.random, 100, 2_000);
         let flush = strength(&mut cluster.random, 20, 300);
         let leave = strength(&mut cluster.random, 30, 500);
-        let stop = strength(&mut cluster.random, 100, 1_000);
-        let slow_workers = strength(&mut cluster.random, 50, 500);
+        let stop = rarity * strength(&mut cluster.random, 100, 1_000);
+        let slow_workers = rarity * strength(&mut cluster.random, 50, 500);
         let random = &mut cluster.random;
         let (judges, slow_coordinator) = match shards {
             0 => (Judges::new(random), 0),
-            _ => (Judges::across_shards(random), strength(random, 50, 500)),
+            _ => (Judges::across_shards(random), rarity * strength(random, 50, 500)),
         };
         Self {
             cluster,
