@@ -8,7 +8,7 @@ use phantom_wire::pg::Outcome;
 
 use super::{Below, SessionId, Sessions};
 use crate::catalog::number_key;
-use crate::gateway::{Input, Owner, Start};
+use crate::gateway::{Input, Start};
 use crate::leader::work::{Expected, RowPut, Work};
 
 impl Sessions {
@@ -18,7 +18,7 @@ impl Sessions {
         let group = self.catalog.group();
         let catalog_version = self.snapshot().version();
         let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let (pid, held) = (session.pg.identity().pid, session.held());
+
         let running = session.running.as_mut().expect("the caller looked it up");
         let sets = std::mem::take(&mut running.sets);
         // If a sequence is set twice, the last call wins.
@@ -28,19 +28,11 @@ impl Sessions {
         match last.map(|(_, set)| put(&catalog, *set)).collect::<Result<Vec<_>>>() {
             Ok(puts) => {
                 (running.then, running.is_given) = (running.end.take(), true);
-                let owner = Owner::Session(id, running.number);
-                let work = Work::WriteRows(puts);
-                let (part, lock_timeout_ms) = (None, 0);
+
                 let start = Start {
-                    owner,
-                    group,
                     catalog_version,
-                    work,
-                    part,
-                    pid,
-                    held,
-                    lock_timeout_ms,
-                    staleness: None,
+                    lock_timeout_ms: 0,
+                    ..session.request(id, group, Work::WriteRows(puts))
                 };
                 below.tell(Input::Start(start));
             }

@@ -18,8 +18,8 @@ use super::roles::logins::Entering;
 use super::roles::rights::Almighty;
 use super::slow::Timing;
 use super::transaction::Transaction;
-use super::{Protocol, SessionEvent};
-use crate::gateway::Delivery;
+use super::{Protocol, SessionEvent, SessionId};
+use crate::gateway::{Delivery, Owner, Start};
 use crate::leader::work::{Call, Staleness, Work};
 use phantom_sql::catalog::CatalogSnapshot;
 
@@ -162,6 +162,17 @@ impl Running {
 }
 
 impl Session {
+    /// A request of the running statement to a group's leader, outside any transaction.
+    pub fn request(&self, id: SessionId, group: GroupId, work: Work) -> Start {
+        let running = self.running.as_ref().expect("its statement runs");
+        Start {
+            pid: self.pg.identity().pid,
+            held: self.held().filter(|_| group == GroupId::ROWS),
+            lock_timeout_ms: self.pg.settings().lock_timeout_ms(),
+            ..Start::new(Owner::Session(id, running.number), group, work)
+        }
+    }
+
     /// Creates a session for a client of the given protocol.
     pub fn new(protocol: Protocol, from: &str, identity: Identity) -> Self {
         let pg = match protocol {

@@ -10,7 +10,7 @@ use phantom_mvcc::key::RelationId;
 use phantom_sql::internal_requests::{AdvisoryKey, InternalRequest};
 use phantom_types::Datum;
 
-use crate::gateway::{Input, Owner, Part, Start};
+use crate::gateway::{Input, Part, Start};
 use crate::leader::work::{Advisory, AdvisoryAsk, Finish, Grant, Held, Kept, Level, Work};
 use crate::replication::entry::TxnId;
 use crate::session::slow::Wait;
@@ -201,26 +201,12 @@ impl Sessions {
         } else {
             session.transaction.as_ref().map(|transaction| transaction.id())
         };
-        let (pid, held) = (session.pg.identity().pid, session.held());
         let running = session.running.as_mut().expect("its statement runs");
         running.is_given = true;
         running.internal_requests.as_mut().expect("it has internal requests").is_out = true;
         session.timing.wait(below.now, Some(Wait::Leader));
-        let owner = Owner::Session(id, running.number);
-        let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
         let work = Work::Advisory(Advisory { beside: other, ask });
-        let part = Some(part);
-        let start = Start {
-            owner,
-            group,
-            catalog_version,
-            work,
-            part,
-            pid,
-            held,
-            lock_timeout_ms,
-            staleness: None,
-        };
+        let start = Start { catalog_version, part: Some(part), ..session.request(id, group, work) };
         below.tell(Input::Start(start));
     }
 

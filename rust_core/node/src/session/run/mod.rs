@@ -28,7 +28,7 @@ use super::slow::Wait;
 use super::state::{Again, Running};
 use super::{Below, SessionId, Sessions, plans};
 use crate::ANALYSES;
-use crate::gateway::{Delivery, Input, Owner, Start};
+use crate::gateway::{Delivery, Input, Start};
 use crate::leader::is_stale_schema;
 use crate::leader::work::{Call, Query, Work};
 use crate::replication::refuse_unnamed;
@@ -313,25 +313,11 @@ impl Sessions {
         let part =
             self.needs_transaction(id, Some(group)).then(|| self.whole_part(below, id, group));
         let session = self.live.get_mut(&id).expect("its statement runs");
-        let (pid, held) = (session.pg.identity().pid, session.held());
-        let held = held.filter(|_| group == GroupId::ROWS);
         let staleness = if part.is_none() { session.staleness(&work) } else { None };
         let running = session.running.as_mut().expect("its statement runs");
         (running.is_given, running.group) = (true, group);
         session.timing.wait(below.now, Some(Wait::Leader));
-        let owner = Owner::Session(id, running.number);
-        let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
-        let start = Start {
-            owner,
-            group,
-            catalog_version,
-            work,
-            part,
-            pid,
-            held,
-            lock_timeout_ms,
-            staleness,
-        };
+        let start = Start { catalog_version, part, staleness, ..session.request(id, group, work) };
         below.tell(Input::Start(start));
     }
 
