@@ -81,7 +81,7 @@ def test_an_event_that_the_core_cannot_have_told_is_a_bug() -> None:
         decode_event(("core", cbor2.dumps(["weather", 1])))
     with pytest.raises(AssertionError, match="an event of kind snow"):
         decode_event(("snow", 1))
-    with pytest.raises(AssertionError, match="a session wants rain"):
+    with pytest.raises(AssertionError, match="a session request of kind rain"):
         decode_session_event(1, "rain", b"")
 
 
