@@ -59,6 +59,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         roster=SimpleNamespace(linked=lambda _: None),
         event_history=SimpleNamespace(look=lambda: None),
         shard_groups=SimpleNamespace(on_allocated=lambda: told.did.append(("shards", allocated))),
+        transactions=who("transactions", "take"),
     )
     disk = events.DiskChanged("none", 1, 20, 5)
     wants = events.SessionWants(3, PlanWanted(1, b""))
@@ -70,6 +71,8 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         ("decisions", wants),
         ("orphaned_schemas", left),
         ("shards", allocated),
+        ("transactions", events.CommitExpired(4)),
+        ("transactions", events.LongLockWait()),
         ("greetings", first),
         ("listeners", events.DoorFull(1)),
         ("listeners", events.AcceptFailed(1, "why")),
