@@ -97,7 +97,7 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
 impl Reactor {
     #[staticmethod]
     fn start(
-        connections: [Vec<RawFd>; 4],
+        doors: [Vec<RawFd>; 4],
         slots: (usize, usize, usize),
         startup_s: f64,
         handshake_s: f64,
@@ -108,7 +108,7 @@ impl Reactor {
             fds.into_iter().map(move |fd| Listening { socket: own(fd), kind })
         };
         let kinds = [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators];
-        let listening = connections.into_iter().zip(kinds).flat_map(listening).collect();
+        let listening = doors.into_iter().zip(kinds).flat_map(listening).collect();
         let (peers_max, clients_max, operators_max) = slots;
         let limits = Limits {
             peers_max,
