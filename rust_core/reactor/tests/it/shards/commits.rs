@@ -2,7 +2,7 @@
 
 use phantom_base::{GroupId, NodeId, marks};
 use phantom_reactor::traffic::Command;
-use phantom_sql::catalog::Table;
+use phantom_sql::catalog::{Index, IndexKey, Table};
 use phantom_types::{Datum, TypeId};
 use phantom_vfs::Crash;
 
@@ -96,11 +96,16 @@ impl Bank {
     /// The same once both parts are prepared. No coordinator acts until `resume`.
     fn prepared_transfer(&mut self) -> Client {
         let mut client = self.transfer();
+        self.prepare(&mut client);
+        client
+    }
+
+    /// Sends COMMIT, holds the coordinators back, and waits until two parts are prepared.
+    fn prepare(&mut self, client: &mut Client) {
         self.cluster.nodes.iter_mut().for_each(|node| node.coordinator_waits_until = u64::MAX);
         client.query("COMMIT");
         self.until_all_count("prepared_parts", 2);
         self.cluster.steps(100);
-        client
     }
 
     fn resume(&mut self) {
@@ -160,6 +165,29 @@ fn a_spanning_read_waits_for_a_commit_that_is_acknowledged_but_not_resolved() {
         bank.resume();
         assert_eq!(balances(&bank.answer(&mut client)), [90, 110]);
     });
+}
+
+#[test]
+fn a_spanning_read_waits_for_a_part_that_has_only_an_entry_of_a_unique_index() {
+    let mut bank = Bank::open(1);
+    let columns = ["id", "code"].map(|name| (name, TypeId::INT8, -1));
+    let Table { oid, storage_id, .. } = control::table(2, "", &[]);
+    let keys = vec![IndexKey { column: 2, descending: false, nulls_first: false }];
+    let name = "cards_code".to_owned();
+    let indexes = vec![Index { oid, storage_id, name, keys, is_unique: true, ..Index::default() }];
+    let cards = control::table(1, "cards", &columns);
+    bank.cluster.create(1, &Table { distribution: distribution(2), indexes, ..cards });
+    // The row belongs to the first shard, and its code to the second.
+    let [id, code] = bank.ids;
+    let mut client =
+        bank.session(GATEWAY, &format!("BEGIN; INSERT INTO cards VALUES ({id}, {code})"));
+    bank.prepare(&mut client);
+    bank.command(&[("answer", Vec::new()), ("commit", vec![bank.groups[0].0])]);
+    assert_eq!(bank.answer(&mut client).error, None);
+    client.query(&format!("SELECT id FROM cards WHERE code = {code}"));
+    assert_eq!(small_steps(&mut bank.cluster, &mut client, 100), None);
+    bank.resume();
+    assert_eq!(balances(&bank.answer(&mut client)), [id]);
 }
 
 #[test]
