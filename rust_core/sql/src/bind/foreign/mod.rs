@@ -202,8 +202,11 @@ mod tests {
             };
             assert!(found, "{row:?}");
         }
-        // What has no name cannot be asked for, and some are ours alone.
-        let is_named = |name: &str| !name.is_empty() && !name.starts_with("phantom_");
+        // The lists are PostgreSQL's: they lack unnamed functions, our own and those of Citus.
+        let is_other = |name: &str| {
+            ["phantom_", "citus_", "get_shard_id_"].iter().any(|it| name.starts_with(it))
+        };
+        let is_named = |name: &str| !name.is_empty() && !is_other(name);
         let named = catalog::PROCEDURES.iter().filter(|row| is_named(row.name));
         let ours = named.map(|row| (row.name, row.args));
         for (name, args) in
