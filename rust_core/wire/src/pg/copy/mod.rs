@@ -29,7 +29,8 @@ use reader::Reader;
 
 /// The rows of one INSERT at the start of a COPY.
 const ROWS_MAX: usize = 500;
-/// Once this many rows are copied, an INSERT takes as many. Each costs a round of consensus in every shard.
+/// Once this many rows are copied into a distributed table, an INSERT takes as many, since each costs an
+/// entry in every shard. A local table loads faster in small batches.
 const LONG_ROWS: usize = 8_000;
 /// The parameters of one INSERT, which the protocol counts in 16 bits.
 const PARAMETERS_MAX: usize = 60_000;
@@ -107,9 +108,15 @@ impl Incoming {
         self.values.len() / columns_of(&self.copy).len().max(1)
     }
 
+    fn is_distributed(&self) -> bool {
+        let table = self.insert.as_ref().and_then(|(_, insert)| insert.query()?.tables.first());
+        table.is_some_and(|table| table.is_distributed())
+    }
+
     fn is_full(&self) -> bool {
         let columns = columns_of(&self.copy).len().max(1);
-        let rows_max = if self.inserted.1 < LONG_ROWS as u64 { ROWS_MAX } else { LONG_ROWS };
+        let is_long = self.inserted.1 >= LONG_ROWS as u64 && self.is_distributed();
+        let rows_max = if is_long { LONG_ROWS } else { ROWS_MAX };
         self.rows() >= rows_max.min(PARAMETERS_MAX / columns).max(1) || self.bytes >= BYTES_MAX
     }
 }
