@@ -97,8 +97,12 @@ class LeaderBalancer:
     async def step(self) -> None:
         """Start the transfers that are due. One that fails is due again later."""
         node = self._node
-        led = [] if self._is_paused() else node.led()
+        # Without shards a move gains nothing, and would fail open transactions.
+        has_shards = len(node.status()) > ROWS_GROUP
+        led = node.led() if has_shards and not self._is_paused() else []
         moves = plan(led, node.id, self._members(), node.group(SYSTEM_GROUP).leader)
+        if moves and node.stats()["open_intents"]:
+            moves = {}  # A large transaction is open, and would have to start over.
         for target in self._backoff.admit(moves, trio.current_time()):
             for group in moves[target]:
                 await node.leave(group, target)

@@ -146,7 +146,7 @@ def test_a_node_whose_disk_hangs_ends_when_it_is_told_to(tmp_path: Path, nodes: 
         node = leader_of(cluster, ROWS_GROUP)
         hang(trouble, node)
         assert node.stop(STOP_S) == 7, "it ended by itself, and says what its disk did"
-        assert "the disk has not responded for" in node.log_tail()
+        assert "the disk has not answered for" in node.log_tail()
         trouble.slow_syncs([node.name], ms=0)
         node.start()
         node.wait_ready()

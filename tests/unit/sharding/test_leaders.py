@@ -1,11 +1,21 @@
 """Where shard leaders belong, and when they move."""
 
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
+import trio
 
 from phantomdb.consensus import elections
-from phantomdb.sharding.leaders import CALM_S, SETTLE_S, Backoff, Candidate, plan, preferred_leader
+from phantomdb.sharding.leaders import (
+    CALM_S,
+    SETTLE_S,
+    Backoff,
+    Candidate,
+    LeaderBalancer,
+    plan,
+    preferred_leader,
+)
 
 GROUPS = range(3, 123)
 
@@ -63,3 +73,30 @@ def test_groups_that_keep_coming_back_move_ever_more_rarely():
     assert moves == [2, 7, 16, 33, 66]
     later = int(200 + CALM_S)
     assert next(now for now in range(later, 2 * later) if backoff.admit([2], now)) <= later + 2
+
+
+@pytest.mark.parametrize(
+    ("groups", "open_intents", "expected"), [(3, 0, [(2, 3)]), (2, 0, []), (3, 1, [])]
+)
+@pytest.mark.usefixtures("autojump_clock")
+async def test_group_2_follows_the_primary_only_with_shards_and_no_large_transaction(
+    groups, open_intents, expected
+):
+    moved = []
+
+    async def leave(group, target):
+        moved.append((group, target))
+
+    node = SimpleNamespace(
+        id=1,
+        led=lambda: [2],
+        status=lambda: [None] * groups,
+        group=lambda _: SimpleNamespace(leader=3),
+        stats=lambda: {"open_intents": open_intents},
+        leave=leave,
+    )
+    balancer = LeaderBalancer(node, members, lambda: False)
+    for _ in range(4):
+        await balancer.step()
+        await trio.sleep(1)
+    assert moved == expected
