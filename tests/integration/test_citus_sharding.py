@@ -110,7 +110,11 @@ class TestCitusClusterSetup:
         workers = "SELECT node_name, node_port FROM citus_get_active_worker_nodes()"
         health = "SELECT result FROM citus_check_cluster_node_health()"
         for node, db in zip(steady_cluster.nodes, sessions, strict=True):
-            assert rows(db, workers) == addresses(steady_cluster)
+            wait_until(
+                node,
+                "every node has announced its SQL address",
+                lambda db=db: rows(db, workers) == addresses(steady_cluster),
+            )
             wait_until(
                 node,
                 "all nodes reach each other",

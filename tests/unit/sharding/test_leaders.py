@@ -4,7 +4,6 @@ from collections import Counter
 from types import SimpleNamespace
 
 import pytest
-import trio
 
 from phantomdb.consensus import elections
 from phantomdb.sharding.leaders import (
@@ -78,9 +77,8 @@ def test_groups_that_keep_coming_back_move_ever_more_rarely():
 @pytest.mark.parametrize(
     ("groups", "open_intents", "expected"), [(3, 0, [(2, 3)]), (2, 0, []), (3, 1, [])]
 )
-@pytest.mark.usefixtures("autojump_clock")
 async def test_group_2_follows_the_primary_only_with_shards_and_no_large_transaction(
-    groups, open_intents, expected
+    mock_clock, groups, open_intents, expected
 ):
     moved = []
 
@@ -98,5 +96,5 @@ async def test_group_2_follows_the_primary_only_with_shards_and_no_large_transac
     balancer = LeaderBalancer(node, members, lambda: False)
     for _ in range(4):
         await balancer.step()
-        await trio.sleep(1)
+        mock_clock.jump(1)
     assert moved == expected
