@@ -82,6 +82,7 @@ def test_no_row_is_without_its_parent_whoever_writes(
         db.execute("DROP TABLE parents, kept, taken")
 
 
+@pytest.mark.slow
 def test_very_many_parents_go_beside_other_writers(shared_cluster: Cluster) -> None:
     node, other = shared_cluster.nodes[:2]
     stops = threading.Event()
