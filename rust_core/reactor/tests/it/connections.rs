@@ -281,7 +281,7 @@ fn clients_are_served_only_once_they_are_let_in() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow"] // Opens thousands of connections, which takes about a minute.
 fn thousands_of_idle_connections_cost_no_turns() {
     let plan = Plan { slots: 10_000, sessions: 10_000, ..Plan::of(1) };
     let mut cluster = Cluster::serving(plan);

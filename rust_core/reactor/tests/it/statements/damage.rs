@@ -121,7 +121,7 @@ fn check(fs: &SimFs, file: &Path, truth: &[Answer]) -> [u32; 3] {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow"] // Starts a node again for each flipped byte.
 fn a_node_with_any_flipped_byte_in_a_table_names_it() {
     let fs = stopped_node();
     let truth = ask_all(fs.crash(0, Crash::KeepAll)).unwrap();
@@ -137,7 +137,7 @@ fn a_node_with_any_flipped_byte_in_a_table_names_it() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow"] // Starts a node again for each flipped byte.
 fn a_node_with_any_flipped_byte_in_a_sealed_segment_does_not_start() {
     let fs = stopped_node();
     let truth = ask_all(fs.crash(0, Crash::KeepAll)).unwrap();
