@@ -41,11 +41,12 @@ class NodeCore:
         """Return the name of an unformed directory, durably storing `fresh` if it has none."""
 
     @staticmethod
-    def form(directory: str, formation: bytes, charter: bytes) -> None:
+    def form(directory: str, formation: bytes, charter: bytes, peers: bytes | None = None) -> None:
         """Initialise a directory as a node of a cluster, once only; durable on return.
 
         `formation` is CBOR [cluster, node, [[node, name, address]..]]. `charter` is the bootstrap
-        record, which is stored with it.
+        record, which is stored with it. `peers` is as for `Reactor.set_peers`; it is needed if the
+        cluster has other nodes than its founders.
         """
 
     @staticmethod
@@ -235,6 +236,9 @@ class Reactor:
 
     def close(self, conn: int) -> None:
         """Close a connection other than a client's."""
+
+    def set_peers(self, peers: bytes) -> None:
+        """Adopt a newer list of nodes: CBOR [version, [[node, name, features]..], record]."""
 
     def finish_links(self) -> None:
         """Flush and half-close all links."""

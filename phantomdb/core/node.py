@@ -55,7 +55,7 @@ class Node:
         """`identity` and `placement` are CBOR, from the `NodeCore` methods of those names."""
         self._reactor = reactor
         self._core = reactor.core
-        cluster, node, incarnation, members, bootstrap_record = cbor2.loads(identity)
+        cluster, node, incarnation, members, bootstrap_record, *_ = cbor2.loads(identity)
         self.cluster: int = cluster
         self.id: int = node
         self.incarnation: int = incarnation

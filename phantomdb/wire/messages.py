@@ -268,6 +268,8 @@ class DiskReport(Message):
 
 #: The feature of releases that read the messages below (`FEATURES` in `rust_core/node/src/lib.rs`).
 AVAILABILITY = 4_096
+#: The feature of releases whose nodes join and leave, and whose groups change their members.
+MEMBERS = 32_768
 
 
 @message(tag=10)

@@ -6,7 +6,9 @@ use phantom_raft::{Event, FreeSpace, Network};
 use phantom_types::{Datum, codec};
 
 use crate::leader::work::{Expected, RowPut, RowSpan};
-use crate::replication::{ClockNews, DiskReport, Formation, FormedMember, Status};
+use crate::replication::{
+    ClockNews, DiskReport, Formation, FormedMember, Peers, Replication, Status,
+};
 
 pub(crate) const WRITES: &str = "a Vec takes every write";
 
@@ -87,21 +89,27 @@ pub fn decode_formation(bytes: &[u8]) -> Result<Formation, Error> {
     read().map_err(|error| invalid("formation", &error))
 }
 
-/// Writes [cluster, node, incarnation, [[node, name, address]..], bootstrap record].
-pub fn encode_identity(
-    formation: &Formation,
-    incarnation: u32,
-    bootstrap_record: &[u8],
-) -> Vec<u8> {
+/// Reads a list of nodes.
+pub fn decode_peers(bytes: &[u8]) -> Result<Peers, Error> {
+    Peers::decode(bytes).map_err(|error| invalid("list of nodes", &error))
+}
+
+/// Writes [cluster, node, incarnation, [[founder, name, address]..], bootstrap record, the stored
+/// list of nodes, [[node, announced features]..]].
+pub fn encode_identity(replication: &Replication) -> Vec<u8> {
+    let (formation, incarnation) = (replication.formation(), replication.incarnation());
+    let announced: Vec<_> =
+        replication.nodes().map(|it| (it.0, replication.announced(it))).collect();
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
     let mut write = || -> Written {
-        out.array(5)?.u64(formation.cluster)?.u32(formation.node.0)?.u32(incarnation)?;
+        out.array(7)?.u64(formation.cluster)?.u32(formation.node.0)?.u32(incarnation)?;
         out.array(formation.members.len() as u64)?;
         for member in &formation.members {
             out.array(3)?.u32(member.node.0)?.str(&member.name)?.str(&member.address)?;
         }
-        out.bytes(bootstrap_record)?;
+        out.bytes(&replication.bootstrap_record())?.bytes(&replication.peers().record)?;
+        out.encode(&announced)?;
         Ok(())
     };
     write().expect(WRITES);

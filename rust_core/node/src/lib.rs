@@ -33,6 +33,7 @@
 /// 4096 tables with columns of `pg_lsn`; control messages of availability (`NodeReport`, `HandOver`)
 /// 8192 writers hold schema keys in SHARE mode, so that LOCK TABLE can keep them out
 /// 16384 shard groups, and descriptors of distributed and reference tables
+/// 32768 the list of nodes, joins, changes of a group's members, and snapshots
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -48,7 +49,8 @@ pub const FEATURES: u64 = 1
     | SAVEPOINTS
     | LSNS
     | TABLE_LOCKS
-    | SHARDS;
+    | SHARDS
+    | MEMBERS;
 
 /// Feature bit: heartbeats summarise idle groups.
 const SUMS: u64 = 2;
@@ -78,6 +80,8 @@ const LSNS: u64 = 4096;
 const TABLE_LOCKS: u64 = 8192;
 /// Feature bit: shard groups and distributed tables.
 const SHARDS: u64 = 16_384;
+/// Feature bit: nodes join and leave, and groups change their members.
+pub const MEMBERS: u64 = 32_768;
 
 mod cache;
 mod catalog;

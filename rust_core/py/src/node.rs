@@ -68,10 +68,19 @@ impl NodeCore {
     }
 
     #[staticmethod]
-    fn form(py: Python<'_>, directory: &str, formation: &[u8], charter: &[u8]) -> PyResult<()> {
+    #[pyo3(signature = (directory, formation, charter, peers = None))]
+    fn form(
+        py: Python<'_>,
+        directory: &str,
+        formation: &[u8],
+        charter: &[u8],
+        peers: Option<&[u8]>,
+    ) -> PyResult<()> {
+        let peers = peers.map(control::decode_peers).transpose().map_err(|error| raise(&error))?;
         let formation = control::decode_formation(formation).map_err(|error| raise(&error))?;
         let fs = file_layer(directory);
-        py.detach(|| replication::form(&fs, Path::new(directory), &formation, charter))
+        let dir = Path::new(directory);
+        py.detach(|| replication::form_with_peers(&fs, dir, &formation, charter, peers.as_ref()))
             .map_err(|error| replication_error(&error))
     }
 

@@ -281,6 +281,12 @@ impl Reactor {
         self.say(Command::Close(ConnId::of(conn)));
     }
 
+    fn set_peers(&self, peers: &[u8]) -> PyResult<()> {
+        let peers = phantom_node::control::decode_peers(peers).map_err(|error| raise(&error))?;
+        self.say(Command::SetPeers(peers));
+        Ok(())
+    }
+
     fn finish_links(&self) {
         self.say(Command::FinishLinks);
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, Nanos, NodeId};
 use phantom_node::health::Profile;
+use phantom_node::replication::Peers;
 use phantom_node::session::SessionId;
 use phantom_wire::http::{Request, Response};
 use phantom_wire::pg::Admission;
@@ -174,6 +175,8 @@ pub enum Command {
     },
     /// Closes a peer or admin connection.
     Close(ConnId),
+    /// Adopts a newer list of nodes, and cuts the links to nodes that it lacks.
+    SetPeers(Peers),
     /// Cuts the link to a peer.
     Cut(NodeId),
     /// Clients are served from now on.

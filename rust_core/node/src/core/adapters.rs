@@ -99,14 +99,9 @@ fn no_space(replication: &mut Replication, group: GroupId) -> NoSpace {
         .collect();
     let own = disk.is_short().then(|| {
         full.insert(0, node);
-        let (name, free) = (name_of(replication, node), disk.free);
+        let (name, free) = (replication.name_of(node).to_owned(), disk.free);
         FullDisk { name, free, total: disk.total, reserve: disk.reserve }
     });
-    let full = full.into_iter().map(|node| name_of(replication, node)).collect();
+    let full = full.into_iter().map(|node| replication.name_of(node).to_owned()).collect();
     NoSpace { is_leaving, own, full }
-}
-
-fn name_of(replication: &Replication, node: NodeId) -> String {
-    let members = &replication.formation().members;
-    members.iter().find(|member| member.node == node).map_or("?", |member| &member.name).to_owned()
 }

@@ -13,13 +13,11 @@
 //! secret, and never forwards the message again.
 
 use minicbor::{Decoder, Encoder};
-use phantom_base::NodeId;
 use phantom_wire::pg::Identity;
 
 use super::NodeCore;
 use crate::control::WRITES;
-use crate::frame::Section;
-use crate::link::STREAM_CONTROL;
+use crate::session::PID_NODES;
 
 /// Its tag among the messages of control planes, of which it was one in the first release.
 const TAG: u8 = 7;
@@ -29,16 +27,21 @@ impl NodeCore {
     pub(super) fn send_cancels(&mut self) -> bool {
         let cancels = self.sessions.take_cancels();
         for (node, session) in &cancels {
-            // A full queue is a peer that is not reading, and no node but a member has a queue.
-            let peer = NodeId(*node);
-            let _ = self.replication.send(peer, STREAM_CONTROL, Section::Control, encode(*session));
+            self.send_to_owner(*node, encode(*session));
         }
         let signals = self.sessions.take_far_signals();
         for (node, pid, ends) in &signals {
-            let message = encode_signal(*pid, *ends);
-            let _ = self.replication.send(NodeId(*node), STREAM_CONTROL, Section::Control, message);
+            self.send_to_owner(*node, encode_signal(*pid, *ends));
         }
         !cancels.is_empty() || !signals.is_empty()
+    }
+
+    /// Sends a message to the node whose pids begin with `pid_node`, if there is one.
+    fn send_to_owner(&mut self, pid_node: u32, message: Vec<u8>) {
+        let owner = self.replication.nodes().find(|node| node.0 % PID_NODES == pid_node);
+        if let Some(peer) = owner {
+            self.send_control(peer, message);
+        }
     }
 
     /// Handles a peer's control plane message if it is a cancellation, and returns whether it was.

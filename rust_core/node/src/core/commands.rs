@@ -14,7 +14,7 @@ use crate::frame::{BadFrame, Section};
 use crate::gateway::{self, Owner, Start};
 use crate::leader::work::Work;
 use crate::link::STREAM_CONTROL;
-use crate::replication::{Formation, Replication};
+use crate::replication::{Formation, Peers, Replication};
 use crate::session::{Protocol, SessionEvent, SessionId, SessionOut};
 
 impl NodeCore {
@@ -41,6 +41,15 @@ impl NodeCore {
         let context =
             gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
         self.gateway.step(gateway::Input::PeerGone(peer), context);
+    }
+
+    /// Adopts a newer list of nodes, and returns the peers whose links the caller must close.
+    pub fn set_peers(&mut self, peers: Peers) -> Vec<NodeId> {
+        let mut gone: Vec<_> = self.replication.nodes().collect();
+        // If the log rejects the record, the next poll fails and ends the node.
+        let _ = self.replication.set_peers(peers);
+        gone.retain(|peer| self.replication.nodes().all(|node| node != *peer));
+        gone
     }
 
     /// Takes bytes of a peer; returns how many.
@@ -80,12 +89,7 @@ impl NodeCore {
 
     /// Identity as CBOR.
     pub fn identity(&self) -> Vec<u8> {
-        let replication = &self.replication;
-        control::encode_identity(
-            replication.formation(),
-            replication.incarnation(),
-            &replication.bootstrap_record(),
-        )
+        control::encode_identity(&self.replication)
     }
 
     /// The placement as CBOR: the sets, their groups and the groups' replicas.

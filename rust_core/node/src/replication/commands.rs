@@ -8,8 +8,8 @@ use phantom_raft::{Elections, Network, Token};
 
 use super::entry::NewEntry;
 use super::error::{Refused, Result};
-use super::features::refuse_unnamed;
 use super::formation::node_slot;
+use super::peers::refuse_unnamed;
 use super::{Barriers, Effects, Formation, Replication};
 
 impl Replication {

@@ -1,8 +1,8 @@
 //! Formation: makes a data directory a node of a cluster, once and for good.
 //!
-//! A formation lists the founding members and says which of them this node is. It is stored in a
-//! `node` slot of the log, along with the first groups. The slot `BOOTSTRAP_RECORD` holds the bootstrap
-//! record.
+//! A formation lists the founders, which are the first voters, and gives this node its id. It is
+//! stored in a `node` slot of the log. A founder stores the first groups with it. Any other node
+//! stores the list of nodes instead, and gets its replicas once their leaders have added it.
 //!
 //! ```text
 //! formation  version u16 | cluster u64 | node u32 | count u32 of member   (little endian)
@@ -26,6 +26,7 @@ use phantom_vfs::Vfs;
 
 use super::clock::Bound;
 use super::error::{Error, Result};
+use super::peers::Peers;
 
 /// `node` slots of the log.
 pub mod node_slot {
@@ -41,6 +42,8 @@ pub mod node_slot {
     pub const SUPPORT: u64 = 5;
     /// The features that members have announced.
     pub const FEATURES: u64 = 6;
+    /// The list of nodes.
+    pub const PEERS: u64 = 7;
 }
 
 /// `state` slots of a group's stream.
@@ -56,6 +59,9 @@ pub mod group_slot {
 const VERSION: u16 = 2;
 /// The version of a directory with shard groups, whose rows older releases would not find.
 const VERSION_SHARDED: u16 = 3;
+/// The version of a directory whose nodes or groups may differ from the formation, which older
+/// releases would go by.
+const VERSION_MEMBERSHIP: u16 = 4;
 /// The oldest readable version; opening the directory upgrades it.
 const VERSION_MIN: u16 = 1;
 /// The groups of a new cluster.
@@ -78,7 +84,7 @@ pub struct FormedMember {
 pub struct Formation {
     /// The cluster's id: a hash of its first node's random value and its founding members.
     pub cluster: u64,
-    /// Which of the members this node is.
+    /// This node's id. It is none of `members` if the node has joined later.
     pub node: NodeId,
     /// All first members; one to five. All of them vote in all first groups.
     pub members: Vec<FormedMember>,
@@ -99,9 +105,6 @@ impl Formation {
         if nodes.len() != self.members.len() || nodes.contains(&NodeId::NONE) {
             return bad("gives each member a number of its own, from 1 on");
         }
-        if !nodes.contains(&self.node) {
-            return bad("names the node that accepts it");
-        }
         let long = |text: &String| text.len() > usize::from(u16::MAX);
         if self.members.iter().any(|member| long(&member.name) || long(&member.address)) {
             return bad("has names and addresses of at most 65535 bytes");
@@ -109,8 +112,8 @@ impl Formation {
         Ok(())
     }
 
-    fn encode(&self) -> Vec<u8> {
-        self.encode_as(VERSION)
+    fn is_founder(&self) -> bool {
+        self.members.iter().any(|member| member.node == self.node)
     }
 
     fn encode_as(&self, version: u16) -> Vec<u8> {
@@ -134,7 +137,7 @@ impl Formation {
         let cut = |error: Truncated| damaged(&error.to_string());
         let mut r = Reader::new(bytes);
         let version = r.u16().map_err(cut)?;
-        if !(VERSION_MIN..=VERSION_SHARDED).contains(&version) {
+        if !(VERSION_MIN..=VERSION_MEMBERSHIP).contains(&version) {
             return Err(damaged(&format!("version {version}")));
         }
         let cluster = r.u64().map_err(cut)?;
@@ -192,7 +195,22 @@ pub fn form(
     formation: &Formation,
     bootstrap_record: &[u8],
 ) -> Result<()> {
+    form_with_peers(fs, dir, formation, bootstrap_record, None)
+}
+
+/// Like `form`, for a cluster whose nodes may be others than its founders.
+pub fn form_with_peers(
+    fs: &Arc<dyn Vfs>,
+    dir: &Path,
+    formation: &Formation,
+    bootstrap_record: &[u8],
+    peers: Option<&Peers>,
+) -> Result<()> {
     formation.check()?;
+    let is_listed = |peers: &Peers| peers.nodes.iter().any(|it| it.node == formation.node);
+    if !peers.map_or_else(|| formation.is_founder(), is_listed) {
+        return Err(Error::BadFormation("names the node that accepts it"));
+    }
     let options = EngineOptions::new(database_name(formation), Arc::new(NoClock));
     let engine = Engine::open(Arc::clone(fs), dir, options)?;
     let log = engine.log();
@@ -202,9 +220,11 @@ pub fn form(
         return if same { Ok(()) } else { Err(Error::AlreadyFormed { cluster: formed.cluster }) };
     }
     let configuration = encode_configuration(&formation.replicas());
-    let encoded = formation.encode();
+    let peers = peers.map(Peers::encode);
+    let encoded = formation.encode_as(if peers.is_some() { VERSION_MEMBERSHIP } else { VERSION });
     let mut records: Vec<Record<'_>> = FIRST_GROUPS
         .iter()
+        .filter(|_| formation.is_founder())
         .map(|gid| Record::State {
             stream: Stream(gid.0),
             slot: group_slot::CONFIGURATION,
@@ -212,6 +232,7 @@ pub fn form(
         })
         .collect();
     records.push(Record::Node { slot: node_slot::BOOTSTRAP_RECORD, bytes: bootstrap_record });
+    records.extend(peers.as_deref().map(|bytes| Record::Node { slot: node_slot::PEERS, bytes }));
     // Last: a crash between the records leaves a directory that can be formed again.
     records.push(Record::Node { slot: node_slot::FORMATION, bytes: &encoded });
     let end = log.push(&records)?;
@@ -228,25 +249,27 @@ pub fn read_formation(log: &Log) -> Result<Formation> {
 /// Upgrades a formation written by an older release, so that that release refuses the directory
 /// from now on. It becomes durable with the next sync.
 pub fn renew_formation(log: &Log, formation: &Formation) -> Result<()> {
-    let newest = formation.encode();
-    let is_older = |bytes: &[u8]| *bytes != *newest && !is_sharded(bytes);
-    if log.node_state(node_slot::FORMATION).is_some_and(|bytes| is_older(&bytes)) {
-        log.push(&[Record::Node { slot: node_slot::FORMATION, bytes: &newest }])?;
-    }
-    Ok(())
+    raise_version(log, formation, VERSION)
 }
 
 /// Raises the formation to the version of a directory with shard groups; durable with whatever is pushed next.
 pub fn mark_sharded(log: &Log, formation: &Formation) -> Result<()> {
-    if !log.node_state(node_slot::FORMATION).is_some_and(|bytes| is_sharded(&bytes)) {
-        let bytes = formation.encode_as(VERSION_SHARDED);
+    raise_version(log, formation, VERSION_SHARDED)
+}
+
+/// Raises the formation to the version of a directory whose nodes or groups change; durable with
+/// whatever is pushed next.
+pub fn mark_membership(log: &Log, formation: &Formation) -> Result<()> {
+    raise_version(log, formation, VERSION_MEMBERSHIP)
+}
+
+fn raise_version(log: &Log, formation: &Formation, version: u16) -> Result<()> {
+    let stored = log.node_state(node_slot::FORMATION);
+    if stored.is_some_and(|bytes| Reader::new(&bytes).u16().is_ok_and(|it| it < version)) {
+        let bytes = formation.encode_as(version);
         log.push(&[Record::Node { slot: node_slot::FORMATION, bytes: &bytes }])?;
     }
     Ok(())
-}
-
-fn is_sharded(formation: &[u8]) -> bool {
-    formation.starts_with(&VERSION_SHARDED.to_le_bytes())
 }
 
 pub fn encode_configuration(members: &[Member]) -> Vec<u8> {
@@ -338,7 +361,7 @@ mod tests {
 
     #[test]
     fn a_formation_comes_back_and_cut_bytes_are_damage() {
-        let bytes = formation().encode();
+        let bytes = formation().encode_as(VERSION);
         assert_eq!(Formation::decode(&bytes), Ok(formation()));
         for cut in 0..bytes.len() {
             let error = Formation::decode(&bytes[..cut]).unwrap_err();
@@ -348,15 +371,15 @@ mod tests {
 
     #[test]
     fn the_version_before_is_read_and_a_newer_one_is_not() {
-        for (version, is_read) in [(0, false), (1, true), (2, true), (3, true), (4_u16, false)] {
-            let mut bytes = formation().encode();
+        for (version, is_read) in [(0, false), (1, true), (2, true), (4, true), (5_u16, false)] {
+            let mut bytes = formation().encode_as(VERSION);
             bytes[..2].copy_from_slice(&version.to_le_bytes());
             assert_eq!(Formation::decode(&bytes).is_ok(), is_read, "version {version}");
         }
     }
 
     #[test]
-    fn only_shard_groups_raise_the_version_and_a_restart_keeps_it() {
+    fn only_shards_and_membership_raise_the_version_and_a_restart_keeps_it() {
         let fs: Arc<dyn Vfs> = Arc::new(phantom_vfs::SimFs::new(1));
         let dir = Path::new("/db");
         form(&fs, dir, &formation(), b"").unwrap();
@@ -370,6 +393,9 @@ mod tests {
         assert_eq!(version_after_start(), 2);
         mark_sharded(engine.log(), &formation()).unwrap();
         assert_eq!(version_after_start(), 3);
+        mark_membership(engine.log(), &formation()).unwrap();
+        mark_sharded(engine.log(), &formation()).unwrap();
+        assert_eq!(version_after_start(), 4);
     }
 
     #[test]
@@ -378,8 +404,9 @@ mod tests {
         let nobody = Formation { members: Vec::new(), ..formation() };
         let mut twice = formation();
         twice.members[0].node = NodeId(2);
+        let fs: Arc<dyn Vfs> = Arc::new(phantom_vfs::SimFs::new(1));
         for bad in [stranger, nobody, twice] {
-            assert!(matches!(bad.check(), Err(Error::BadFormation(_))));
+            assert!(matches!(form(&fs, Path::new("/db"), &bad, b""), Err(Error::BadFormation(_))));
         }
     }
 

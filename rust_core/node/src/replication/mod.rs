@@ -36,7 +36,6 @@ mod commands;
 mod drive;
 pub mod entry;
 mod error;
-mod features;
 mod formation;
 mod free_space;
 mod groups;
@@ -57,23 +56,21 @@ use phantom_vfs::Vfs;
 
 pub use clock::ClockNews;
 pub use error::{Error, Refused, Result};
-pub use features::refuse_unnamed;
-pub use formation::{Formation, FormedMember, form};
+pub use formation::{Formation, FormedMember, form, form_with_peers};
 pub use free_space::DiskReport;
-pub use peers::Received;
+pub use peers::{Peer, Peers, Received, refuse_unnamed};
 pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer};
 
 use clock::{Stamps, read_support};
 use entry::NewEntry;
-use features::{Features, read_features};
 use formation::{node_slot, read_bound, read_formation, renew_formation};
 use free_space::SpaceWatch;
 use groups::restore_groups;
+use peers::{Features, read_features};
 use syncs::SyncWatch;
 use workers::apply::{Applier, Report};
 use workers::{EngineWorker, LogWorker};
 
-use crate::frame::Route;
 use crate::link::Link;
 use crate::runtime::{Mailbox, Runtime};
 
@@ -166,6 +163,7 @@ pub struct Status {
 /// A node's replicas. One per node, used by one thread.
 pub struct Replication {
     formation: Formation,
+    peers: Peers,
     incarnation: u32,
     runtime: Arc<Runtime>,
     clock: Arc<dyn Clock>,
@@ -222,7 +220,7 @@ impl Replication {
         let formation = own_formation(&log, settings.cluster)?;
         let incarnation = count_start(&log)?;
         let bound = read_bound(&log)?;
-        let mut stamps = Stamps::restore(bound, formation.members.len(), &*clock);
+        let mut stamps = Stamps::restore(bound, &*clock);
         stamps.set_network(settings.limits.network);
 
         let identity = Identity { node: formation.node, incarnation };
@@ -246,13 +244,8 @@ impl Replication {
         let engine_threads = 1 + (settings.cores / 2).clamp(1, 4);
         runtime.serve("flush", engine_threads, Arc::clone(&engine_worker) as _);
 
-        let cluster = formation.frame_cluster();
-        let route = |to| Route { cluster, from: formation.node, to, incarnation };
-        let peers = formation.members.iter().map(|member| member.node);
-        let peers = peers.filter(|peer| *peer != formation.node);
-        let links =
-            peers.map(|peer| (peer, Link::new(route(peer), settings.queue_bytes_max))).collect();
         let mut opened = Self {
+            peers: Peers::read(&log, &formation)?,
             formation,
             incarnation,
             runtime,
@@ -261,7 +254,7 @@ impl Replication {
             log,
             machine,
             stamps,
-            links,
+            links: Map::new(),
             features,
             barriers: Barriers::default(),
             applier,
@@ -285,6 +278,8 @@ impl Replication {
             has_more: false,
             failed: None,
         };
+        opened.add_links();
+        opened.follow_voters();
         if opened.disk().is_short() {
             opened.space_changed();
         }

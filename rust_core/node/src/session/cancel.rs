@@ -69,14 +69,14 @@ impl Sessions {
     /// Cancels a session's statement, or forwards the request to the node that the pid names.
     pub(super) fn cancel_anywhere(&mut self, below: &mut Below<'_>, session: Identity) {
         let node = session.pid >> SLOT_BITS;
-        if node == self.node {
+        if node == self.pid_node() {
             self.cancel_by_key(below, session.pid, session.secret);
         } else {
             self.cancels.push((node, session));
         }
     }
 
-    /// Takes the cancel requests to forward, each with its target node.
+    /// Takes the cancel requests to forward, each with the part of its pid that names a node.
     pub fn take_cancels(&mut self) -> Vec<(u32, Identity)> {
         std::mem::take(&mut self.cancels)
     }

@@ -8,7 +8,7 @@ use phantom_wire::pg::{Admission, Identity};
 
 use super::roles::logins::Entering;
 use super::state::Session;
-use super::{Below, Protocol, SLOT_BITS, SessionEvent, SessionId, SessionOut, Sessions};
+use super::{Below, PID_NODES, Protocol, SLOT_BITS, SessionEvent, SessionId, SessionOut, Sessions};
 
 impl Sessions {
     /// Opens a session for a client at address `from`. `secret` authenticates cancel requests.
@@ -49,7 +49,12 @@ impl Sessions {
 
     fn pid(&self, id: SessionId) -> u32 {
         let slot = (id & ((1 << SLOT_BITS) - 1)) as u32;
-        self.node << SLOT_BITS | slot
+        self.pid_node() << SLOT_BITS | slot
+    }
+
+    /// The part of a pid that names this node.
+    pub(super) fn pid_node(&self) -> u32 {
+        self.node % PID_NODES
     }
 
     /// Sets the rules under which a session's client is authenticated.

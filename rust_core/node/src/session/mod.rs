@@ -60,6 +60,9 @@ use state::{Again, Session};
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
 const SLOT_BITS: u32 = 21;
+/// A pid is a positive `int4`, so it has room for a node id's remainder by this. The control plane
+/// gives no two nodes the same remainder, and none 0.
+pub(crate) const PID_NODES: u32 = 1 << (31 - SLOT_BITS);
 /// The number of distinct pids on one node.
 const SLOTS: usize = 1 << SLOT_BITS;
 /// The first version number of catalogs that are private to a transaction.

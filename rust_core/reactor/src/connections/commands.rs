@@ -52,6 +52,12 @@ impl Connections {
                 (self.board.profile, self.board.described_at) = (profile, now);
             }
             Command::Cut(peer) => self.link_down(net, peer, &Ending::Unwanted, now),
+            Command::SetPeers(peers) => {
+                for peer in self.core.as_mut().map(|core| core.set_peers(peers)).unwrap_or_default()
+                {
+                    self.link_down(net, peer, &Ending::Unwanted, now);
+                }
+            }
             Command::OpenClients => self.is_starting = false,
             Command::Drain(grace_ns) => {
                 for listener in self.entrance.close_clients() {

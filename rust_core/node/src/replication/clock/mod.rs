@@ -7,7 +7,7 @@
 //!
 //! No single wall clock can move the time far. Physical time (`physical`) restarts a little before
 //! the bound, at the earliest moment at which the previous run can have ended. `peers` estimates
-//! the time of a majority.
+//! the time of a majority of the system group's voters.
 //!
 //! - A node that is behind a majority steps forward at once.
 //! - A node that is behind both one peer and its own wall clock was down with a majority while that
@@ -29,7 +29,7 @@ mod promises;
 use phantom_base::{Clock, ClockAhead, Hlc, Lsn, Nanos, NodeId, OFFSET_MAX_MS, Timestamp, mark};
 use phantom_raft::Network;
 
-pub use peers::ClockReport;
+pub use peers::{ClockReport, Voters};
 pub use promises::{encode_support, read_support};
 
 use peers::PeerClocks;
@@ -117,8 +117,8 @@ pub struct Stamps {
 }
 
 impl Stamps {
-    /// Restores the clock from the `bound` in the log, for a cluster of `members` nodes.
-    pub fn restore(bound: Option<Bound>, members: usize, clock: &dyn Clock) -> Self {
+    /// Restores the clock from the `bound` in the log. No voters are known yet.
+    pub fn restore(bound: Option<Bound>, clock: &dyn Clock) -> Self {
         let begin = bound.map_or_else(
             || clock.wall_ns(),
             |bound| bound.at.ms().saturating_sub(bound.slack_ms).saturating_mul(MS),
@@ -130,7 +130,7 @@ impl Stamps {
             hlc: Hlc::default(),
             physical: Physical::starting_at(begin, clock),
             slew: Slew::Hold,
-            peers: PeerClocks::new(members),
+            peers: PeerClocks::default(),
             next_judgement: 0,
             is_new: bound.is_none(),
             is_unconfirmed: bound.is_none(),

@@ -8,9 +8,12 @@
 //!
 //! Bounds loosen with age because clocks are slewed. One older than `SAMPLE_NS` is replaced by a
 //! newer one.
+//!
+//! Majorities are those of the system group's voters. Other nodes follow that time and have no say
+//! in it. A node that knows no voter yet follows the settled peers that it hears.
 
 use phantom_base::bytes::Reader;
-use phantom_base::{Map, Nanos, NodeId};
+use phantom_base::{Map, Nanos, NodeId, Set};
 use phantom_raft::Network;
 
 use super::physical::{at_least_after, closer_after};
@@ -107,11 +110,29 @@ impl Told {
     }
 }
 
+/// The nodes whose clocks count.
+#[derive(Debug, Default)]
+pub struct Voters {
+    others: Set<NodeId>,
+    has_own: bool,
+}
+
+impl Voters {
+    /// The `voters` as node `own` sees them.
+    pub fn of(own: NodeId, voters: impl Iterator<Item = NodeId>) -> Self {
+        let mut others: Set<NodeId> = voters.collect();
+        Self { has_own: others.remove(&own), others }
+    }
+
+    fn count(&self) -> usize {
+        self.others.len() + usize::from(self.has_own)
+    }
+}
+
 /// The peers' latest clock reports. Every `now` here is monotonic time.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PeerClocks {
-    /// The number of members, including this node.
-    members: usize,
+    voters: Voters,
     told: Map<NodeId, Told>,
     /// The last connected incarnation of each peer.
     lives: Map<NodeId, u32>,
@@ -120,8 +141,37 @@ pub struct PeerClocks {
 }
 
 impl PeerClocks {
-    pub fn new(members: usize) -> Self {
-        Self { members, told: Map::new(), lives: Map::new(), networks: Map::new() }
+    pub fn set_voters(&mut self, voters: Voters) {
+        self.voters = voters;
+    }
+
+    /// Forgets a node that was removed.
+    pub fn forget(&mut self, peer: NodeId) {
+        self.told.remove(&peer);
+        self.lives.remove(&peer);
+        self.networks.remove(&peer);
+    }
+
+    /// The reports of the peers whose clocks count.
+    fn counted(&self, now: Nanos) -> impl Iterator<Item = &Told> {
+        let counts = move |(peer, told): &(&NodeId, &Told)| match self.voters.count() {
+            0 => told.is_fresh(now) && told.newest.is_settled,
+            _ => self.voters.others.contains(peer),
+        };
+        self.told.iter().filter(counts).map(|(_, told)| told)
+    }
+
+    /// How many clocks count, heard or not.
+    fn members(&self, now: Nanos) -> usize {
+        match self.voters.count() {
+            0 => self.counted(now).count(),
+            count => count,
+        }
+    }
+
+    /// The peers' `times`, and `own` if this node votes.
+    fn with_own(&self, times: impl Iterator<Item = Nanos>, own: Nanos) -> Vec<Nanos> {
+        times.chain(self.voters.has_own.then_some(own)).collect()
     }
 
     /// Records a new link. A new incarnation may have another clock, so its old report is dropped.
@@ -184,9 +234,8 @@ impl PeerClocks {
 
     /// A lower bound of the time that a majority has reached, from settled peers.
     pub fn reached(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        let fresh = self.told.values().filter(|told| told.is_fresh(now));
-        let settled = fresh.filter(|told| told.newest.is_settled);
-        agreed(settled.map(|told| told.at_least(now)).chain([own]).collect(), self.members)
+        let settled = self.counted(now).filter(|told| told.is_fresh(now) && told.newest.is_settled);
+        agreed(self.with_own(settled.map(|told| told.at_least(now)), own), self.members(now))
     }
 
     /// A lower bound of the latest time of any settled peer.
@@ -195,23 +244,23 @@ impl PeerClocks {
         self.told.values().filter(counts).map(|told| told.at_least(now)).max()
     }
 
-    /// The latest unconfirmed time of any peer.
+    /// The latest unconfirmed time of any voter.
     pub fn unconfirmed(&self, now: Nanos) -> Option<Nanos> {
         let counts = |told: &&Told| {
             told.is_fresh(now) && told.newest.is_settled && told.newest.is_unconfirmed
         };
-        self.told.values().filter(counts).map(|told| told.at_least(now)).max()
+        self.counted(now).filter(counts).map(|told| told.at_least(now)).max()
     }
 
     /// An upper bound of the time that a majority has reached, from the peers' reports of this
     /// node's lead.
     pub fn reached_at_most(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        agreed(self.at_most(own, now), self.members)
+        agreed(self.at_most(own, now), self.members(now))
     }
 
     /// Like `reached_at_most`, but silent members do not count as ahead.
     pub fn heard_at_most(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        of_majority(self.at_most(own, now), self.members)
+        of_majority(self.at_most(own, now), self.members(now))
     }
 
     /// Upper bounds of the times of peers that exchange reports with this node, and `own`.
@@ -224,13 +273,13 @@ impl PeerClocks {
             // An upper bound below the peer's own report predates a clock step.
             (counts && at_most >= told.at_least(now)).then_some(at_most)
         };
-        self.told.values().filter_map(at_most).chain([own]).collect()
+        self.with_own(self.counted(now).filter_map(at_most), own)
     }
 
     /// The first time of a node without a stored bound: the latest that a majority has reached.
     pub fn first(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        let times = self.told.values().map(|told| told.at_least(now)).chain([own]).collect();
-        of_majority(times, self.members)
+        let times = self.with_own(self.counted(now).map(|told| told.at_least(now)), own);
+        of_majority(times, self.members(now))
     }
 
     /// The slowest known network profile of any member; `own` is this node's.
@@ -248,7 +297,7 @@ impl PeerClocks {
 /// The latest time that a majority has reached. Silent members count as ahead, because their
 /// timestamps cannot be taken back, so the others must follow the fastest among them.
 fn agreed(mut times: Vec<Nanos>, members: usize) -> Option<Nanos> {
-    let silent = members.checked_sub(times.len()).expect("only members are heard");
+    let silent = members.checked_sub(times.len()).expect("only voters are counted");
     let place = (members / 2).checked_sub(silent)?;
     times.sort_unstable_by(|a, b| b.cmp(a));
     times.get(place).copied()
@@ -287,7 +336,7 @@ mod tests {
             is_unconfirmed: false,
             network: Network::Lan,
         };
-        let mut peers = PeerClocks::new(3);
+        let mut peers = PeerClocks::default();
         peers.hear(NodeId(2), report(100 * S, true), S);
         // Half a second on its way: the older bound is still the better one, and a little looser.
         peers.hear(NodeId(2), report(100 * S, true), S + S / 2);
@@ -300,6 +349,30 @@ mod tests {
     }
 
     #[test]
+    fn only_voters_have_a_say_and_a_node_that_knows_none_follows_its_peers() {
+        let report = |physical_ns| ClockReport {
+            physical_ns,
+            ahead_ns: i64::MIN,
+            sync_ns: 0,
+            is_settled: true,
+            is_unconfirmed: false,
+            network: Network::Lan,
+        };
+        let mut peers = PeerClocks::default();
+        assert_eq!(peers.first(S, 0), None, "its own wall clock is no majority");
+        for (node, time) in [(2, 10 * S), (3, 20 * S), (4, 90 * S), (5, 90 * S), (6, 90 * S)] {
+            peers.hear(NodeId(node), report(time), 0);
+        }
+        assert_eq!(peers.first(S, 0), Some(90 * S));
+        peers.set_voters(Voters::of(NodeId(1), [1, 2, 3].map(NodeId).into_iter()));
+        assert_eq!(peers.reached(S, 0), Some(10 * S), "three learners move nobody");
+        peers.set_voters(Voters::of(NodeId(1), [NodeId(3)].into_iter()));
+        assert_eq!(peers.reached(99 * S, 0), Some(20 * S), "a learner's own clock does not count");
+        peers.forget(NodeId(3));
+        assert_eq!(peers.reached(99 * S, 0), None);
+    }
+
+    #[test]
     fn the_slowest_network_that_anybody_was_started_with_holds_for_all() {
         let report = |network| ClockReport {
             physical_ns: S,
@@ -309,7 +382,7 @@ mod tests {
             is_unconfirmed: false,
             network,
         };
-        let mut peers = PeerClocks::new(3);
+        let mut peers = PeerClocks::default();
         assert_eq!(peers.network(Network::Shared), Network::Shared);
         peers.hear(NodeId(2), report(Network::Wan), 0);
         peers.hear(NodeId(3), report(Network::Lan), 0);

@@ -49,10 +49,17 @@ fn physical_ms(stamps: &mut Stamps, clock: &Set) -> u64 {
     stamps.report(NodeId(9), clock).physical_ns / MS
 }
 
+/// The clock of node 1, where nodes 1 to `voters` vote.
+fn restore(bound: Option<Bound>, voters: u32, clock: &Set) -> Stamps {
+    let mut stamps = Stamps::restore(bound, clock);
+    stamps.peers().set_voters(Voters::of(NodeId(1), (1..=voters).map(NodeId)));
+    stamps
+}
+
 /// The clock of a member of three at 100,000 ms that stamps.
 fn settled(clock: &Set) -> Stamps {
     let bound = Bound { at: Timestamp::from_ms(100_000), slack_ms: AHEAD_MS };
-    let mut stamps = Stamps::restore(Some(bound), 3, clock);
+    let mut stamps = restore(Some(bound), 3, clock);
     clock.pass(AHEAD_MS + 1);
     cover(&mut stamps, clock);
     assert!(stamps.tick(clock).is_some());
@@ -70,7 +77,7 @@ fn cover(stamps: &mut Stamps, clock: &Set) {
 #[test]
 fn no_stamp_lies_above_a_durable_bound() {
     let clock = Set::at(10_000, 0);
-    let mut stamps = Stamps::restore(None, 1, &clock);
+    let mut stamps = restore(None, 1, &clock);
     let bound = stamps.look(&clock, Lsn(0)).expect("the first bound");
     assert_eq!(bound, Bound { at: Timestamp::from_ms(11_000), slack_ms: 1_000 });
     stamps.extended(bound, Lsn(5));
@@ -93,7 +100,7 @@ fn a_restart_waits_until_its_clock_has_passed_the_former_bound_whatever_the_wall
     for wall_ahead in [0, 8 * HOUR_MS] {
         let clock = Set::at(5_000, wall_ahead);
         let bound = Bound { at: Timestamp::from_ms(10_700), slack_ms: 1_000 };
-        let mut stamps = Stamps::restore(Some(bound), 3, &clock);
+        let mut stamps = restore(Some(bound), 3, &clock);
         clock.pass(1_000);
         assert_eq!(stamps.look(&clock, Lsn(0)), None);
         assert!(!stamps.is_settled());
@@ -111,20 +118,20 @@ fn a_restart_waits_until_its_clock_has_passed_the_former_bound_whatever_the_wall
 #[test]
 fn slow_syncs_are_covered_ahead_and_a_restart_knows_by_how_much() {
     let clock = Set::at(10_000, 0);
-    let mut stamps = Stamps::restore(None, 1, &clock);
+    let mut stamps = restore(None, 1, &clock);
     stamps.set_sync(800 * MS);
     let bound = stamps.look(&clock, Lsn(0)).expect("the first bound");
     assert_eq!(bound, Bound { at: Timestamp::from_ms(14_000), slack_ms: 4_000 });
     stamps.set_sync(60_000 * MS);
     assert_eq!(stamps.ahead_ms(), 10_000, "a disk that hangs makes no restart wait for ever");
-    let mut restarted = Stamps::restore(Some(bound), 1, &clock);
+    let mut restarted = restore(Some(bound), 1, &clock);
     assert_eq!(physical_ms(&mut restarted, &clock), 10_000);
 }
 
 #[test]
 fn a_wrong_wall_clock_moves_time_by_a_twentieth_of_how_long_it_is_wrong() {
     let clock = Set::at(10_000, 0);
-    let mut stamps = Stamps::restore(None, 1, &clock);
+    let mut stamps = restore(None, 1, &clock);
     cover(&mut stamps, &clock);
     clock.set_wall(8 * HOUR_MS);
     clock.pass(2_000);
@@ -187,7 +194,7 @@ fn a_node_ahead_of_the_majority_is_silent_until_that_has_passed_its_stamps() {
 #[test]
 fn a_new_node_takes_stamps_and_gives_nobody_its_wrong_clock() {
     let clock = Set::at(10_000, 8 * HOUR_MS);
-    let mut stamps = Stamps::restore(None, 3, &clock);
+    let mut stamps = restore(None, 3, &clock);
     let stamp = Timestamp::from_ms(20_000);
     stamps.merge(stamp, &clock).expect("it is behind");
     stamps.hear(NodeId(2), report(20_000, 0), &clock);
@@ -199,7 +206,7 @@ fn a_new_node_takes_stamps_and_gives_nobody_its_wrong_clock() {
 #[test]
 fn what_was_said_of_a_clock_before_it_was_put_right_is_not_validated() {
     let clock = Set::at(10_000, 8 * HOUR_MS);
-    let mut stamps = Stamps::restore(None, 3, &clock);
+    let mut stamps = restore(None, 3, &clock);
     stamps.hear(NodeId(2), report(20_000, 0), &clock);
     cover(&mut stamps, &clock);
     let eight_hours = (8 * HOUR_MS).cast_signed();
@@ -212,7 +219,7 @@ fn what_was_said_of_a_clock_before_it_was_put_right_is_not_validated() {
 #[test]
 fn a_new_node_with_a_wrong_clock_takes_the_others_time_before_it_stamps() {
     let clock = Set::at(10_000, 8 * HOUR_MS);
-    let mut stamps = Stamps::restore(None, 3, &clock);
+    let mut stamps = restore(None, 3, &clock);
     assert_eq!(stamps.look(&clock, Lsn(0)), None, "nothing so far ahead becomes durable");
     let new = ClockReport { is_settled: false, ..report(20_000, 0) };
     stamps.hear(NodeId(2), new, &clock);
@@ -227,7 +234,7 @@ fn form(walls_h: &[u64], seed: u64) -> Vec<(Set, Stamps)> {
     let members = walls_h.len();
     let begin = |hours: &u64| {
         let clock = Set::at(10_000, hours * HOUR_MS);
-        let stamps = Stamps::restore(None, members, &clock);
+        let stamps = restore(None, members, &clock);
         (clock, stamps)
     };
     let mut nodes: Vec<_> = walls_h.iter().map(begin).collect();

@@ -83,7 +83,7 @@ impl Sessions {
         }
         format.names = names;
         let reach = planned.signals_sessions.then(|| {
-            let own = self.node << SLOT_BITS..(self.node + 1) << SLOT_BITS;
+            let own = self.pid_node() << SLOT_BITS..(self.pid_node() + 1) << SLOT_BITS;
             let live = self.by_pid.keys().copied().collect();
             let open = self.live.values().filter(|session| is_open(session));
             let permitted = (!catalog.is_superuser(asks()))
@@ -166,9 +166,9 @@ impl Sessions {
     /// Queues the signals that a statement has sent, and warns of pids that match no session.
     pub(in crate::session) fn note_signals(&mut self, id: SessionId, signals: &[(u32, bool)]) {
         for (pid, ends) in signals {
-            if pid >> SLOT_BITS == self.node && self.by_pid.contains_key(pid) {
+            if pid >> SLOT_BITS == self.pid_node() && self.by_pid.contains_key(pid) {
                 self.signals.push((*pid, *ends));
-            } else if pid >> SLOT_BITS != self.node && pid >> SLOT_BITS > 0 {
+            } else if pid >> SLOT_BITS != self.pid_node() && pid >> SLOT_BITS > 0 {
                 self.far_signals.push((pid >> SLOT_BITS, *pid, *ends));
             } else {
                 let pid = pid.cast_signed();

@@ -1,7 +1,13 @@
 //! Peer links: bytes in and out, and the messages of the layers above Raft.
 
+mod features;
+mod list;
+
 use phantom_base::{Nanos, NodeId};
 use phantom_raft::{Body, Message, Parcel};
+
+pub use features::{Features, read_features, refuse_unnamed};
+pub use list::{Peer, Peers};
 
 use super::Replication;
 use super::clock::ClockReport;
@@ -89,6 +95,7 @@ impl Replication {
         let clocks = self.link(peer)?.contents(stream, frame, Section::Clock);
         let reports = clocks.map(ClockReport::decode).collect::<Result<Vec<_>, _>>()?;
         for report in reports {
+            self.follow_voters();
             // Handle reports first: one may explain why the frame's timestamp is so far ahead.
             self.stamps.hear(peer, report, &*self.clock);
             self.machine.set_network(self.stamps.network());

@@ -11,10 +11,10 @@ use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Map, NodeId};
 use phantom_log::{Log, Record};
 
-use super::Replication;
-use super::error::{Error, Refused, Result};
-use super::formation::node_slot;
 use crate::FEATURES;
+use crate::replication::Replication;
+use crate::replication::error::{Error, Refused, Result};
+use crate::replication::formation::node_slot;
 
 /// The feature bits that each member last announced.
 pub type Features = Map<NodeId, u64>;
@@ -53,13 +53,15 @@ impl Replication {
         let _ = self.log.push(&[Record::Node { slot: node_slot::FEATURES, bytes: &bytes }]);
     }
 
-    /// The features that all members have announced. A member that never connected has announced
-    /// none.
+    /// The features that all members have announced, to this node or in the list of nodes.
     pub fn named_by_all(&self) -> u64 {
-        let of_member = |node| self.features.get(&node).copied().unwrap_or_default();
-        let others = self.formation.members.iter().map(|member| member.node);
-        let others = others.filter(|node| *node != self.formation.node);
-        others.map(of_member).fold(FEATURES, |all, one| all & one)
+        let others = self.peers.nodes.iter().filter(|it| it.node != self.formation.node);
+        others.fold(FEATURES, |all, it| all & (it.features | self.announced(it.node)))
+    }
+
+    /// The features that a peer announced when it was last linked; 0 if it never was.
+    pub fn announced(&self, peer: NodeId) -> u64 {
+        self.features.get(&peer).copied().unwrap_or_default()
     }
 }
 
