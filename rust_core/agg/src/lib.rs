@@ -44,4 +44,4 @@ mod sums;
 
 pub use exact::ExactSum;
 pub use registry::{AGGREGATES, Aggregate, Function, aggregate, aggregates_named};
-pub use states::{Groups, STATE_FORMAT, States};
+pub use states::{Groups, Phase, STATE_FORMAT, States};

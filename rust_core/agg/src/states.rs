@@ -22,6 +22,17 @@ pub enum Groups<'a> {
     Each(&'a [u32]),
 }
 
+/// The part of an aggregation that states do. The numbers are those of the bound query's codec.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// From rows to values.
+    Whole = 0,
+    /// From rows to serialized states, as `bytea`.
+    Partial = 1,
+    /// From serialized states to values.
+    Final = 2,
+}
+
 #[derive(Clone, Debug)]
 enum Vectors {
     Counts(Vec<i64>),
@@ -42,6 +53,7 @@ pub struct States {
     aggregate: &'static Aggregate,
     /// What the aggregate returns here.
     ty: TypeId,
+    phase: Phase,
     vectors: Vectors,
     heap_bytes: usize,
 }
@@ -68,7 +80,13 @@ impl States {
                 Vectors::Pieces(Vec::new())
             }
         };
-        Self { aggregate, ty, vectors, heap_bytes: 0 }
+        Self { aggregate, ty, phase: Phase::Whole, vectors, heap_bytes: 0 }
+    }
+
+    /// The same states, for one phase of a distributed aggregation.
+    #[must_use]
+    pub fn in_phase(self, phase: Phase) -> Self {
+        Self { phase, ..self }
     }
 
     /// What is computed.
@@ -78,7 +96,7 @@ impl States {
 
     /// The type of its values.
     pub fn ty(&self) -> TypeId {
-        self.ty
+        if self.phase == Phase::Partial { TypeId::BYTEA } else { self.ty }
     }
 
     /// How many groups.
@@ -133,6 +151,9 @@ impl States {
             return Ok(());
         };
         assert_eq!(column.len(), selection.of(), "a column of the batch");
+        if self.phase == Phase::Final {
+            return self.combine_column(groups, column, selection);
+        }
         let function = self.aggregate.function;
         if function.shows_order() {
             return self.list(groups, arguments, selection, format);
@@ -321,8 +342,26 @@ impl States {
         self.combine(group, &one, 0)
     }
 
+    /// Adds a column of serialized states.
+    fn combine_column(
+        &mut self,
+        groups: Groups<'_>,
+        states: &Column,
+        selection: Selection<'_>,
+    ) -> Result<()> {
+        selection.iter().enumerate().try_for_each(|(at, row)| match states.value(row) {
+            ValueRef::Bytes(state) => self.combine_bytes(groups.at(at), state),
+            _ => Err(corrupt("is missing")),
+        })
+    }
+
     /// The value of a group. 22003 when it does not fit its type.
     pub fn finish(&self, group: usize) -> Result<Datum> {
+        if self.phase == Phase::Partial {
+            let mut state = Vec::with_capacity(32);
+            self.serialize(group, &mut state)?;
+            return Ok(Datum::Bytes(state.into()));
+        }
         let average = matches!(
             self.aggregate.function,
             Function::AverageIntegers
@@ -350,7 +389,7 @@ impl States {
 
     /// The values of all groups.
     pub fn finish_column(&self) -> Result<Column> {
-        let mut out = Column::with_capacity(self.ty, self.groups());
+        let mut out = Column::with_capacity(self.ty(), self.groups());
         for group in 0..self.groups() {
             out.push(&self.finish(group)?);
         }

@@ -271,7 +271,7 @@ fn visit_tree(tree: &mut JoinTree, is_certain: bool, visit: &mut Visit<'_>) {
                 let arguments = of.iter_mut().flat_map(|call| &mut call.arguments);
                 arguments.for_each(|argument| visit_expr(argument, false, visit));
             }
-            Rows::Common(_) => {}
+            Rows::Common(_) | Rows::Gathered(_) => {}
         },
     }
 }

@@ -164,6 +164,9 @@ pub struct Planned {
     pub has_internal_requests: bool,
     /// Whether it is about other sessions: it may end what they are at, or ask for whom they wait.
     pub signals_sessions: bool,
+    /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
+    /// That runs in its place, without reading rows, if it has a distributed plan.
+    pub explained: Option<Arc<Planned>>,
 }
 
 /// What a query calls for that is in no table.
@@ -205,6 +208,7 @@ impl Planned {
             asks,
             has_internal_requests,
             signals_sessions,
+            explained: None,
         }
     }
 

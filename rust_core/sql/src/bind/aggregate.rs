@@ -12,7 +12,7 @@ use super::polymorphic::resolve;
 use super::recursive::INVALID_RECURSION;
 use super::select::{order_of, too_many_targets};
 use super::{Binder, builtin, foreign, inner, words};
-use crate::bound::{Aggregate, Expr, ExprKind, SortKey};
+use crate::bound::{Aggregate, Expr, ExprKind, Phase, SortKey};
 
 /// The most arguments and sort keys of an aggregate together, as in a select list.
 const OPERANDS_MAX: usize = 1_664;
@@ -55,8 +55,16 @@ impl Binder<'_> {
         }
         self.check_level(coerced.iter().chain(&keys).chain(&filter), call.location)?;
         let (procedure, distinct) = (row.oid, call.agg_distinct);
-        let aggregate =
-            Aggregate { procedure, arguments: coerced, distinct, sort, keys, filter, ty };
+        let aggregate = Aggregate {
+            procedure,
+            arguments: coerced,
+            distinct,
+            sort,
+            keys,
+            filter,
+            ty,
+            phase: Phase::Whole,
+        };
         self.aggregate_reference(aggregate, call.location)
     }
 

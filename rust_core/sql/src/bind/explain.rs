@@ -9,10 +9,11 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 use super::scope::Range;
 use super::{Context, inner, prepare_node, words};
 use crate::bound::{
-    Analysis, DERIVED, Derived, Expr, ExprKind, JoinTree, Query, RelationNames, Rows, Target,
+    Analysis, AnalysisMode, DERIVED, Derived, Expr, ExprKind, JoinTree, Query, RelationNames, Rows,
+    Target,
 };
 use crate::catalog::Table;
-use crate::execute::explain::{Explainer, sample};
+use crate::execute::explain::{Explainer, PlanReport, sample};
 use crate::parse::position_of;
 use crate::statement::{Body, Planned, Prepared, ResultColumn};
 
@@ -49,7 +50,8 @@ pub(super) fn explain(
     };
     let names = names_of(&ranges);
     if options.analyzes {
-        return Ok(analyzed(prepared, names, &options));
+        let analyzed = with_analysis(planned, names, &options);
+        return Ok(explaining(prepared, analyzed, options.ty()));
     }
     let parameters: Vec<Datum> =
         prepared.parameters.iter().map(|ty| sample(*ty, context.eval)).collect();
@@ -65,13 +67,12 @@ pub(super) fn explain(
         counts: None,
         known: &known,
         shows_rows: !options.hides_costs,
+        report: &PlanReport::unplanned(&planned.tables, planned.point.is_some()),
     };
     let step = explainer.statement(&planned.query)?;
-    let (lines, ty) = if options.is_json {
-        (vec![step.json(false, None)], TypeId::JSON)
-    } else {
-        (step.lines(false, None), TypeId::TEXT)
-    };
+    let lines =
+        if options.is_json { vec![step.json(false, None)] } else { step.lines(false, None) };
+    let ty = options.ty();
     let row = |line: &String| {
         let line = context.eval.format.names.named(line);
         let (value, _) = format::read_literal(ty, NO_TYPMOD, &line, context.eval)?;
@@ -84,23 +85,22 @@ pub(super) fn explain(
     let target = Target { expr, name: COLUMN.to_owned(), hidden: false, origin: (0, 0) };
     let query = Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]);
     let query = Query { parameters: prepared.parameters.clone(), ..query };
-    Ok(explaining(prepared, Planned::new(query, Vec::new()), ty))
+    let explained = Some(Arc::new(with_analysis(planned, names, &options)));
+    Ok(explaining(prepared, Planned { explained, ..Planned::new(query, Vec::new()) }, ty))
 }
 
-/// The statement itself, which returns how it ran.
-fn analyzed(prepared: Prepared, names: RelationNames, options: &Options) -> Prepared {
-    let Body::Query(planned) = &prepared.body else { unreachable!("the caller has looked") };
+/// The statement itself, which returns its plan when it is executed.
+fn with_analysis(planned: &Planned, names: RelationNames, options: &Options) -> Planned {
     let analysis = Analysis {
         names,
         is_json: options.is_json,
-        has_times: options.has_times.unwrap_or(true),
-        has_summary: options.has_summary.unwrap_or(true),
+        has_times: options.analyzes && options.has_times.unwrap_or(true),
+        has_summary: options.analyzes && options.has_summary.unwrap_or(true),
         has_costs: !options.hides_costs,
+        mode: if options.analyzes { AnalysisMode::Run } else { AnalysisMode::PlanOnly },
     };
-    let ty = analysis.ty();
     let query = Query { analysis: Some(analysis), ..Query::clone(&planned.query) };
-    let planned = Planned::new(query, planned.tables.clone());
-    explaining(prepared, planned, ty)
+    Planned::new(query, planned.tables.clone())
 }
 
 fn explaining(prepared: Prepared, planned: Planned, ty: TypeId) -> Prepared {
@@ -127,6 +127,13 @@ struct Options {
     /// TIMING and SUMMARY, which are as `analyzes` is if nothing is said.
     has_times: Option<bool>,
     has_summary: Option<bool>,
+}
+
+impl Options {
+    /// The type of the only column.
+    fn ty(&self) -> TypeId {
+        if self.is_json { TypeId::JSON } else { TypeId::TEXT }
+    }
 }
 
 fn options(text: &str, options: &[protobuf::Node]) -> Result<Options> {

@@ -99,7 +99,7 @@ impl Folder<'_> {
                 Rows::Query(nested) => self.nested(nested),
                 Rows::Values(rows) => rows.iter_mut().try_for_each(|row| self.fold_all(row)),
                 Rows::Set { of, .. } => of.iter_mut().try_for_each(|query| self.query(query)),
-                Rows::Common(_) => Ok(()),
+                Rows::Common(_) | Rows::Gathered(_) => Ok(()),
                 Rows::Calls { of, .. } => {
                     of.iter_mut().try_for_each(|call| self.fold_all(&mut call.arguments))
                 }

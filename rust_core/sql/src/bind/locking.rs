@@ -159,7 +159,7 @@ fn lock(
                 lock_all(from, if is_inside { own } else { locks }, wish, seen)
             }
             Rows::Set { .. } => Err(wish.refused("is not allowed with UNION/INTERSECT/EXCEPT")),
-            Rows::Values(_) | Rows::Common(_) | Rows::Calls { .. } => Ok(()),
+            Rows::Values(_) | Rows::Common(_) | Rows::Gathered(_) | Rows::Calls { .. } => Ok(()),
         },
     }
 }

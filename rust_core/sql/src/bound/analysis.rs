@@ -19,6 +19,20 @@ pub struct Analysis {
     pub has_summary: bool,
     /// COSTS: how many rows were expected.
     pub has_costs: bool,
+    /// Whether the query runs, and what it returns.
+    pub mode: AnalysisMode,
+}
+
+/// What a query with an `Analysis` does. The numbers are those of the codec.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum AnalysisMode {
+    /// It runs, and returns its plan with measurements.
+    #[default]
+    Run = 0,
+    /// It returns its plan without running.
+    PlanOnly = 1,
+    /// It is a task of a fragment: it returns its rows, and hands its plan to the exchange.
+    Task = 2,
 }
 
 /// What the relations of a statement are called where they stand, and their columns.
@@ -52,8 +66,8 @@ impl Query {
     /// The types of the columns that it returns.
     pub fn returned_types(&self) -> Vec<TypeId> {
         match &self.analysis {
-            Some(analysis) => vec![analysis.ty()],
-            None => self.visible_targets().map(|target| target.expr.ty).collect(),
+            Some(analysis) if analysis.mode != AnalysisMode::Task => vec![analysis.ty()],
+            _ => self.visible_targets().map(|target| target.expr.ty).collect(),
         }
     }
 

@@ -18,12 +18,13 @@ mod shown;
 mod walk;
 mod window;
 
-pub use analysis::{Analysis, RelationNames};
+pub use analysis::{Analysis, AnalysisMode, RelationNames};
 pub use lock::{LockStrength, RowLock, WhenTaken};
 pub use nested::{
     Common, DERIVED, Derived, Nested, Outer, Recursion, Rows, SetCall, SetOperation, Subquery,
     SubqueryKind,
 };
+pub use phantom_agg::Phase;
 pub use shown::{Names, is_call, shown};
 pub use window::{Frame, FrameEnd, Window, WindowCall};
 
@@ -232,8 +233,10 @@ pub struct Aggregate {
     pub keys: Vec<Expr>,
     /// FILTER (WHERE ..): rows for which it is not true are left out.
     pub filter: Option<Expr>,
-    /// The type of its result.
+    /// The type of its result. In the partial phase its column is `bytea` instead.
     pub ty: TypeId,
+    /// Which part of the aggregation it does. In the final phase its only argument is a state.
+    pub phase: Phase,
 }
 
 /// One output column.

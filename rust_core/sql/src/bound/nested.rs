@@ -88,6 +88,8 @@ pub enum Rows {
     },
     /// The rows of a query of WITH, by its number.
     Common(u16),
+    /// The rows of a fragment of the distributed plan, by its number. Only the planner makes it.
+    Gathered(u16),
     /// The rows of functions side by side, for each row of what they read; one that has ended is NULL.
     Calls {
         /// At least one.
@@ -182,7 +184,10 @@ impl JoinTree {
                         Rows::Calls { of, .. } => {
                             of.iter().flat_map(|call| &call.arguments).for_each(&mut note);
                         }
-                        Rows::Values(_) | Rows::Set { .. } | Rows::Common(_) => {}
+                        Rows::Values(_)
+                        | Rows::Set { .. }
+                        | Rows::Common(_)
+                        | Rows::Gathered(_) => {}
                     }
                 }
             }

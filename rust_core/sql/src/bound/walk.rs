@@ -111,7 +111,7 @@ macro_rules! walks {
                                     call.arguments.$iter().for_each(&mut *visit);
                                 }
                             }
-                            Rows::Set { .. } | Rows::Common(_) => {}
+                            Rows::Set { .. } | Rows::Common(_) | Rows::Gathered(_) => {}
                         },
                     }
                 }

@@ -24,7 +24,9 @@ pub mod scalar;
 mod tests;
 
 pub(crate) use check::check_row;
+pub use explain::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use fragment::{Finished, Fragment, FragmentInput, Step};
+pub use op::{Exchange, Gathered};
 pub(crate) use program::same_keys;
 
 use phantom_base::sync::Arc;
@@ -98,6 +100,21 @@ pub trait Storage: Send + Sync {
         start: Option<&[u8]>,
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>>;
+
+    /// The same rows in any order, which may be cheaper.
+    fn scan_unordered(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.scan(table, start, end)
+    }
+
+    /// The connection to the other parts of a distributed plan, if the query is a part of one.
+    fn exchange(&self) -> Option<&dyn Exchange> {
+        None
+    }
 
     /// The same rows, the last one first.
     fn scan_back(

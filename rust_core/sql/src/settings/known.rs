@@ -69,7 +69,20 @@ pub(super) const IDEMPOTENCY_KEY: &str = "phantom.idempotency_key";
 /// How many shards a table gets if `create_distributed_table` does not say.
 const SHARD_COUNT: &str = "citus.shard_count";
 
+/// Whether queries are cut into fragments.
+const PUSHDOWN: &str = "phantom.pushdown";
+
 impl super::Settings {
+    /// The value of `phantom.pushdown`.
+    pub fn has_pushdown(&self) -> bool {
+        self.values.get(PUSHDOWN).is_none_or(|value| value == "on")
+    }
+
+    /// False if `max_parallel_workers_per_gather` is 0: queries of local tables then use one worker.
+    pub fn has_parallel_scans(&self) -> bool {
+        self.values.get("max_parallel_workers_per_gather").is_none_or(|value| value != "0")
+    }
+
     /// The value of `citus.shard_count`.
     pub fn shard_count(&self) -> u32 {
         let count = self.show(SHARD_COUNT).ok().and_then(|count| count.parse().ok());
@@ -159,6 +172,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
+    hidden(setting(PUSHDOWN, Kind::Bool, "on")),
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
     hidden(setting(SESSION_TOKEN, Kind::Token, "0")),
     setting("plan_cache_mode", Kind::Word(&["auto", "force_generic_plan", "force_custom_plan"]), "auto"),

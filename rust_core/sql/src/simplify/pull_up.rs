@@ -80,7 +80,7 @@ fn has_correlated_rows(query: &Query) -> bool {
     query.derived().any(|derived| match &derived.rows {
         Rows::Values(rows) => rows.iter().flatten().any(Expr::reads_columns),
         Rows::Set { of, .. } => of.iter().any(|arm| !Nested::of(arm.clone()).outer.is_empty()),
-        Rows::Query(_) | Rows::Common(_) | Rows::Calls { .. } => false,
+        Rows::Query(_) | Rows::Common(_) | Rows::Gathered(_) | Rows::Calls { .. } => false,
     })
 }
 

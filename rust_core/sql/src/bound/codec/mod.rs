@@ -12,10 +12,11 @@
 //!            as far as there are some
 //! command   [0] select | [1, rows, skip_conflicts] insert, then [excluded, [[attnum, expr]..], filter] for DO UPDATE, then [index..] of ON CONFLICT | [2, [[attnum, expr]..]] update | [3] delete | [4, [rule..]] enforce | [5, [foreign key..]] settle
 //! relation  [table, version]                 from  [0, relation] | [1, kind, left, right, on] | [2, relation, types, rows]
-//! rows      [0, nested] | [1, values] | [2, operation, all, queries] | [3, number] | [4, [[procedure, arguments, types]..], counted]
+//! rows      [0, nested] | [1, values] | [2, operation, all, queries] | [3, number] | [4, [[procedure, arguments, types]..], counted] | [5, fragment]
 //! with      [number, query], then [all, query] of a recursion
 //! nested    [query, [[relation, attnum, expr]..]]
-//! grouping  [keys, aggregates, having]       aggregate  [procedure, arguments, distinct, filter, type], then [sort, keys] with an ORDER BY
+//! grouping  [keys, aggregates, having]       aggregate  [procedure, arguments, distinct, filter, type], then [sort, keys] with an ORDER BY,
+//!           or its phase: 1 partial, 2 final
 //! window    [relation, partition, order, sort, [by_rows, start, end], [[procedure, arguments, filter, type]..]]
 //!           an end is [0] first | [1, offset] before | [2] current | [3, offset] behind | [4] last
 //! target    [expr, name, hidden, origin table, origin attnum]     sort key  [target, descending, nulls_first]

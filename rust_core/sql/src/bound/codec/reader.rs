@@ -8,10 +8,11 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 use super::{FORMAT, tag};
 use crate::bound::depth::{DEPTH_MAX, QUERY_LEVELS};
 use crate::bound::{
-    Aggregate, Analysis, Checked, Command, Common, Dependent, Derived, Expr, ExprKind, Frame,
-    FrameEnd, Grouping, IndexFormulas, Insert, JoinKind, JoinTree, LockStrength, Nested, Outer,
-    Query, Recursion, Relation, RelationNames, RowLock, Rows, SetCall, SetOperation, SortKey,
-    Subquery, SubqueryKind, Target, Test, Upsert, WhenTaken, Window, WindowCall,
+    Aggregate, Analysis, AnalysisMode, Checked, Command, Common, Dependent, Derived, Expr,
+    ExprKind, Frame, FrameEnd, Grouping, IndexFormulas, Insert, JoinKind, JoinTree, LockStrength,
+    Nested, Outer, Phase, Query, Recursion, Relation, RelationNames, RowLock, Rows, SetCall,
+    SetOperation, SortKey, Subquery, SubqueryKind, Target, Test, Upsert, WhenTaken, Window,
+    WindowCall,
 };
 
 type Read<T> = Result<T, DecodeError>;
@@ -78,7 +79,7 @@ impl Reader<'_> {
 
     fn analysis(&mut self) -> Read<Analysis> {
         let fields = self.count()?;
-        if !matches!(fields, 4 | 5) {
+        if !matches!(fields, 4..=6) {
             return Err(wrong(format!("an analysis of {fields} fields")));
         }
         let (is_json, has_times) = (self.input.bool()?, self.input.bool()?);
@@ -90,7 +91,13 @@ impl Reader<'_> {
         })?;
         let names = RelationNames(names.into_iter().collect());
         let has_costs = fields == 4 || self.input.bool()?;
-        Ok(Analysis { names, is_json, has_times, has_summary, has_costs })
+        let mode = match if fields == 6 { self.input.u8()? } else { 0 } {
+            0 => AnalysisMode::Run,
+            1 => AnalysisMode::PlanOnly,
+            2 => AnalysisMode::Task,
+            other => return Err(wrong(format!("mode {other} of an analysis"))),
+        };
+        Ok(Analysis { names, is_json, has_times, has_summary, has_costs, mode })
     }
 
     fn index(&mut self) -> Read<IndexFormulas> {
@@ -196,6 +203,7 @@ impl Reader<'_> {
                 Rows::Set { operation, all, of: self.list(Self::inner_query)? }
             }
             (3, 2) => Rows::Common(self.input.u16()?),
+            (5, 2) => Rows::Gathered(self.input.u16()?),
             (4, 3) => {
                 let of = self.list(|r| {
                     r.array_of(3)?;
@@ -337,7 +345,7 @@ impl Reader<'_> {
         let keys = self.list(Self::expr)?;
         let aggregates = self.list(|r| {
             let fields = r.count()?;
-            if !matches!(fields, 5 | 7) {
+            if !matches!(fields, 5..=7) {
                 return Err(wrong(format!("an aggregate of {fields} fields")));
             }
             let aggregate = Aggregate {
@@ -348,12 +356,21 @@ impl Reader<'_> {
                 ty: r.type_id()?,
                 sort: Vec::new(),
                 keys: Vec::new(),
+                phase: if fields == 6 { r.phase()? } else { Phase::Whole },
             };
-            let sort = if fields > 5 { r.sort()? } else { Vec::new() };
-            let keys = if fields > 5 { r.list(Self::expr)? } else { Vec::new() };
+            let sort = if fields > 6 { r.sort()? } else { Vec::new() };
+            let keys = if fields > 6 { r.list(Self::expr)? } else { Vec::new() };
             Ok(Aggregate { sort, keys, ..aggregate })
         })?;
         Ok(Grouping { keys, aggregates, having: self.maybe(Self::expr)? })
+    }
+
+    fn phase(&mut self) -> Read<Phase> {
+        match self.input.u8()? {
+            1 => Ok(Phase::Partial),
+            2 => Ok(Phase::Final),
+            other => Err(wrong(format!("phase {other} of an aggregate"))),
+        }
     }
 
     fn target(&mut self) -> Read<Target> {

@@ -5,9 +5,9 @@ use phantom_types::{Datum, TypeId, format};
 
 use super::{FORMAT, tag};
 use crate::bound::{
-    Analysis, Checked, Command, Derived, Expr, ExprKind, FrameEnd, Grouping, JoinKind, JoinTree,
-    LockStrength, Nested, Query, Rows, SetOperation, SortKey, SubqueryKind, Target, Test,
-    WhenTaken, Window,
+    Analysis, AnalysisMode, Checked, Command, Derived, Expr, ExprKind, FrameEnd, Grouping,
+    JoinKind, JoinTree, LockStrength, Nested, Phase, Query, Rows, SetOperation, SortKey,
+    SubqueryKind, Target, Test, WhenTaken, Window,
 };
 
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
@@ -104,19 +104,19 @@ impl Writer {
     }
 
     fn analysis(&mut self, analysis: &Analysis) -> Written {
-        let Analysis { names, is_json, has_times, has_summary, has_costs } = analysis;
-        self.out
-            .array(if *has_costs { 4 } else { 5 })?
-            .bool(*is_json)?
-            .bool(*has_times)?
-            .bool(*has_summary)?;
+        let Analysis { names, is_json, has_times, has_summary, has_costs, mode } = analysis;
+        let fields = if *mode == AnalysisMode::Run { 5 - u64::from(*has_costs) } else { 6 };
+        self.out.array(fields)?.bool(*is_json)?.bool(*has_times)?.bool(*has_summary)?;
         self.out.array(names.0.len() as u64)?;
         for (relation, (name, columns)) in &names.0 {
             self.out.array(3)?.u16(*relation)?.str(name)?;
             self.list(columns, |w, column| w.out.str(column).map(|_| ()))?;
         }
-        if !has_costs {
+        if fields > 4 {
             self.out.bool(*has_costs)?;
+        }
+        if fields > 5 {
+            self.out.u8(*mode as u8)?;
         }
         Ok(())
     }
@@ -187,6 +187,7 @@ impl Writer {
                 self.list(of, Self::query)
             }
             Rows::Common(number) => self.out.array(2)?.u8(3)?.u16(*number).map(|_| ()),
+            Rows::Gathered(number) => self.out.array(2)?.u8(5)?.u16(*number).map(|_| ()),
             Rows::Calls { of, counted } => {
                 self.out.array(3)?.u8(4)?;
                 self.list(of, |w, call| {
@@ -297,13 +298,16 @@ impl Writer {
         self.out.array(3)?;
         self.list(&grouping.keys, Self::expr)?;
         self.list(&grouping.aggregates, |w, aggregate| {
-            let fields = if aggregate.sort.is_empty() { 5 } else { 7 };
+            let has_phase = aggregate.phase != Phase::Whole;
+            let fields = if aggregate.sort.is_empty() { 5 + u64::from(has_phase) } else { 7 };
             w.out.array(fields)?.u32(aggregate.procedure)?;
             w.list(&aggregate.arguments, Self::expr)?;
             w.out.bool(aggregate.distinct)?;
             w.maybe(aggregate.filter.as_ref())?;
             w.out.u32(aggregate.ty.0)?;
-            if fields > 5 {
+            if fields == 6 {
+                w.out.u8(aggregate.phase as u8)?;
+            } else if fields == 7 {
                 w.sort(&aggregate.sort)?;
                 w.list(&aggregate.keys, Self::expr)?;
             }

@@ -59,6 +59,8 @@ pub struct Sharding {
     pub count: u32,
     /// In the relation of an index, which has no columns: how its keys are routed.
     entries: Option<EntryRoute>,
+    /// In the descriptor of one relation of a running query: the only sets that it reads, sorted.
+    narrowed: Option<Arc<[u32]>>,
 }
 
 /// How the entries of an index are routed.
@@ -75,7 +77,7 @@ enum EntryRoute {
 impl Sharding {
     /// `count` shards from `first_set` on, by the column of this number.
     pub fn new(column: u16, first_set: u32, count: u32) -> Self {
-        Self { column, first_set, count, entries: None }
+        Self { column, first_set, count, entries: None, narrowed: None }
     }
 
     /// The sets of all shards.
@@ -182,6 +184,29 @@ impl Table {
     /// The sets that hold its rows.
     pub fn sets(&self) -> Range<u32> {
         self.sharding().map_or(self.colocation..self.colocation + 1, Sharding::sets)
+    }
+
+    /// Whether a query reads this set of it: all of `sets`, unless the descriptor is `narrowed`.
+    pub fn reads_set(&self, set: u32) -> bool {
+        let narrowed = self.sharding().and_then(|sharding| sharding.narrowed.as_ref());
+        narrowed.map_or_else(|| self.sets().contains(&set), |it| it.binary_search(&set).is_ok())
+    }
+
+    /// The sets that a query reads of it, ascending.
+    pub fn read_sets(&self) -> impl Iterator<Item = u32> {
+        self.sets().filter(|set| self.reads_set(*set))
+    }
+
+    /// A copy for a query that reads only those of its sets for which `is_read` holds. Global indexes
+    /// are left out, because their entries lie in other shards than their rows.
+    #[must_use]
+    pub fn narrowed(&self, is_read: impl Fn(u32) -> bool) -> Self {
+        let mut table = self.clone();
+        if let Distribution::Hash(sharding) = &mut table.distribution {
+            sharding.narrowed = Some(self.read_sets().filter(|set| is_read(*set)).collect());
+            table.indexes.retain(|index| !index.is_global(self));
+        }
+        table
     }
 
     /// The set that holds a key. Bytes that are no key of it get some set of the table.

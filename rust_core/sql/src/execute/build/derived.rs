@@ -8,8 +8,8 @@ use super::lock::exported_by;
 use super::{Builder, Built, Inputs};
 use crate::bound::{Derived, Expr, ExprKind, Nested, Query, Rows, SetOperation};
 use crate::execute::op::{
-    Append, Combine, CommonReader, CommonRows, Distinct, Operator, Recursive, RecursiveParts,
-    ValueRows,
+    Append, Combine, CommonReader, CommonRows, Distinct, GatheredRows, Operator, Recursive,
+    RecursiveParts, ValueRows,
 };
 use crate::execute::program::{Shape, Source, same_form};
 
@@ -67,6 +67,7 @@ impl Builder<'_> {
                 check_types(own, types)?;
                 Box::new(CommonReader::new(rows.clone()))
             }
+            &Rows::Gathered(fragment) => Box::new(GatheredRows { fragment, types: types.clone() }),
             Rows::Calls { .. } => return self.calls(derived),
         };
         Ok((operator, shape))

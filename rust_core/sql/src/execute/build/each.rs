@@ -104,7 +104,7 @@ fn read_by(derived: &Derived) -> Vec<&Expr> {
     match &derived.rows {
         Rows::Calls { of, .. } => of.iter().flat_map(|call| &call.arguments).collect(),
         Rows::Query(nested) => nested.outer.iter().map(|outer| &outer.value).collect(),
-        Rows::Values(_) | Rows::Set { .. } | Rows::Common(_) => Vec::new(),
+        Rows::Values(_) | Rows::Set { .. } | Rows::Common(_) | Rows::Gathered(_) => Vec::new(),
     }
 }
 

@@ -15,7 +15,7 @@ mod write;
 pub(super) use derived::parameterized;
 use lock::identity_type;
 
-use phantom_agg::States;
+use phantom_agg::{Phase, States};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_types::catalog::Meaning;
@@ -345,7 +345,8 @@ impl Builder<'_> {
         }
         let mut aggregates = Vec::with_capacity(grouping.aggregates.len());
         for (at, aggregate) in (0..).zip(&grouping.aggregates) {
-            groups.push(Source::Aggregate(at), aggregate.ty);
+            let is_state = aggregate.phase == Phase::Partial;
+            groups.push(Source::Aggregate(at), if is_state { TypeId::BYTEA } else { aggregate.ty });
             aggregates.push(self.aggregate(aggregate, shape)?);
         }
         let operator = Box::new(HashAggregate::new(input, keys, aggregates));
@@ -356,7 +357,14 @@ impl Builder<'_> {
     }
 
     fn aggregate(&self, aggregate: &Aggregate, shape: &Shape) -> Result<Aggregator> {
-        let row = aggregate_row(aggregate.procedure, &aggregate.arguments, aggregate.ty)?;
+        let row = match (aggregate.phase, aggregate.arguments.as_slice()) {
+            (Phase::Final, [Expr { ty: TypeId::BYTEA, .. }]) => {
+                let row = phantom_agg::aggregate(aggregate.procedure);
+                row.ok_or_else(|| Error::internal("states are combined by no aggregate"))?
+            }
+            (Phase::Final, _) => return Err(Error::internal("a final aggregate takes one state")),
+            _ => aggregate_row(aggregate.procedure, &aggregate.arguments, aggregate.ty)?,
+        };
         let operands = aggregate.arguments.iter().chain(&aggregate.keys);
         let operands = self.compiler().compile_all(operands, shape)?;
         let filter = match &aggregate.filter {
@@ -367,7 +375,8 @@ impl Builder<'_> {
         if sort.iter().any(|key| usize::from(key.target) >= operands.len()) {
             return Err(Error::internal("a sort key is no operand"));
         }
-        let (states, distinct) = (States::returning(row, aggregate.ty), aggregate.distinct);
+        let states = States::returning(row, aggregate.ty).in_phase(aggregate.phase);
+        let distinct = aggregate.distinct;
         Ok(Aggregator::new(states, (operands, aggregate.arguments.len()), filter, (distinct, sort)))
     }
 

@@ -4,10 +4,10 @@ use phantom_base::sync::Arc;
 use phantom_base::{Clock, Nanos, Result};
 use phantom_types::{Batch, Column, Datum, EvalContext};
 
-use super::{Explainer, Total};
-use crate::bound::{Analysis, Query};
+use super::{Explainer, PlanReport, Step, Total};
+use crate::bound::{Analysis, AnalysisMode, Query};
 use crate::catalog::Table;
-use crate::execute::op::{Counts, Operator, Progress, Role, StepContext, Watch};
+use crate::execute::op::{Counts, Exchange, Operator, Progress, Role, StepContext, Watch};
 use crate::statistics::Known;
 
 /// The tables of a statement, and what is known of them.
@@ -58,19 +58,36 @@ impl Analyzed {
         if self.is_told {
             return Ok(Progress::Done);
         }
-        Ok(match self.watch.step(root, cx)? {
-            Progress::Batch(_) | Progress::Yield => Progress::Yield,
-            Progress::Done => {
+        let query = Arc::clone(&self.query);
+        let analysis = query.analysis.as_ref().expect("only such a query is analyzed");
+        let progress = match analysis.mode {
+            AnalysisMode::PlanOnly => Progress::Done,
+            AnalysisMode::Run | AnalysisMode::Task => self.watch.step(root, cx)?,
+        };
+        let exchange = cx.storage.exchange();
+        Ok(match (progress, analysis.mode) {
+            (Progress::Done, AnalysisMode::Task) => {
+                let step = self.plan(analysis, &PlanReport::default(), cx.eval)?;
+                let Analysis { is_json, has_times, .. } = *analysis;
+                let lines =
+                    if is_json { step.plan(None, has_times) } else { step.lines(has_times, None) };
+                if let Some(exchange) = exchange {
+                    exchange.keep_task_plan(lines);
+                }
+                Progress::Done
+            }
+            (progress, AnalysisMode::Task) => progress,
+            (Progress::Batch(_) | Progress::Yield, _) => Progress::Yield,
+            (Progress::Done, _) => {
                 self.is_told = true;
-                Progress::Batch(self.told(cx.eval)?)
+                let unplanned = || PlanReport::unplanned(&self.tables, false);
+                let report = exchange.map_or_else(unplanned, Exchange::report);
+                Progress::Batch(self.told(analysis, &report, cx.eval)?)
             }
         })
     }
 
-    fn told(&self, eval: &EvalContext) -> Result<Batch> {
-        let now_ns = self.counts.now_ns();
-        let plain = Analysis::default();
-        let analysis = self.query.analysis.as_ref().unwrap_or(&plain);
+    fn plan(&self, analysis: &Analysis, report: &PlanReport, eval: &EvalContext) -> Result<Step> {
         let explainer = Explainer {
             tables: &self.tables,
             formulas: &self.query.indexes,
@@ -80,9 +97,15 @@ impl Analyzed {
             names: &analysis.names,
             known: &self.known,
             shows_rows: analysis.has_costs,
-            counts: Some(&self.counts),
+            counts: (analysis.mode != AnalysisMode::PlanOnly).then_some(&self.counts),
+            report,
         };
-        let step = explainer.statement(&self.query)?;
+        explainer.statement(&self.query)
+    }
+
+    fn told(&self, analysis: &Analysis, report: &PlanReport, eval: &EvalContext) -> Result<Batch> {
+        let now_ns = self.counts.now_ns();
+        let step = self.plan(analysis, report, eval)?;
         let total = analysis.has_summary.then_some(Total {
             planning_ns: self.planned_ns - self.began_ns,
             execution_ns: now_ns - self.planned_ns,

@@ -4,6 +4,8 @@
 //! execution. It shows no costs, and row estimates only where statistics exist.
 
 mod analyzed;
+mod gather;
+mod report;
 mod step;
 
 use phantom_base::Result;
@@ -16,12 +18,13 @@ use super::op::{Access, Count, Counts, Order, Role, Sorted, access};
 use super::plan::{Plan, plan};
 use super::program::{Compiler, Shape, Source};
 use crate::bound::{
-    Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Query,
+    Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Phase, Query,
     RelationNames, Rows, SetOperation, SortKey, shown,
 };
 use crate::catalog::{Index, Table};
 use crate::statistics::Known;
 pub(in crate::execute) use analyzed::Analyzed;
+pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub(crate) use step::{Step, Total};
 
 /// What explaining rests on.
@@ -44,6 +47,8 @@ pub(crate) struct Explainer<'a> {
     pub known: &'a [Option<Known>],
     /// Whether it is told how many rows there are by that.
     pub shows_rows: bool,
+    /// Where the statement and its fragments run.
+    pub report: &'a PlanReport,
 }
 
 impl Explainer<'_> {
@@ -53,6 +58,10 @@ impl Explainer<'_> {
     /// What planning answers.
     pub fn statement(&self, query: &Query) -> Result<Step> {
         let mut step = self.done(query)?;
+        if let Some(placement) = &self.report.gateway {
+            let count = step.count.map(|count| Count { removed: 0, ..count });
+            step = Step { placement: Some(placement.clone()), count, ..Step::over("Span", step) };
+        }
         if !self.shows_rows {
             step.forget_rows();
         }
@@ -143,6 +152,11 @@ impl Explainer<'_> {
         let mut step = self.found(query)?;
         if let Some(grouping) = &query.grouping {
             let node = if grouping.keys.is_empty() { "Aggregate" } else { "HashAggregate" };
+            let node = &match grouping.aggregates.first().map(|it| it.phase) {
+                Some(Phase::Partial) => format!("Partial {node}"),
+                Some(Phase::Final) => format!("Finalize {node}"),
+                Some(Phase::Whole) | None => node.to_owned(),
+            };
             let rows = self.estimator().groups(step.rows, &grouping.keys);
             step = self.over(query, (node, Role::Groups), step);
             step.rows = rows.filter(|_| grouping.having.is_none());
@@ -334,6 +348,7 @@ impl Explainer<'_> {
             }
             Rows::Values(_) => on("Values Scan"),
             Rows::Common(_) => on("CTE Scan"),
+            Rows::Gathered(fragment) => self.gather(*fragment)?,
             Rows::Calls { of, .. } => {
                 let mut step = on("Function Scan");
                 self.list(query, of.iter().flat_map(|call| &call.arguments), &mut step)?;
@@ -422,7 +437,7 @@ impl Explainer<'_> {
                 let outer = usize::from(*index).checked_sub(own).and_then(|at| self.outer.get(at));
                 outer.cloned().unwrap_or_else(|| format!("${}", index + 1))
             }
-            ExprKind::Column { relation, attnum } => self.names.column(*relation, *attnum),
+            ExprKind::Column { relation, attnum } => self.column_name(*relation, *attnum),
             ExprKind::GroupKey(at) => {
                 let key = grouping.and_then(|grouping| grouping.keys.get(usize::from(*at)));
                 key.map(|key| self.shown(query, key)).unwrap_or_default()
@@ -432,6 +447,9 @@ impl Explainer<'_> {
                 of.map(|of| {
                     let arguments = of.arguments.iter().map(|of| self.shown(query, of));
                     let arguments = arguments.collect::<Vec<_>>().join(", ");
+                    if of.phase == Phase::Final {
+                        return arguments;
+                    }
                     let name = phantom_agg::aggregate(of.procedure).map_or("", |row| row.name);
                     let arguments = if arguments.is_empty() { "*" } else { &arguments };
                     format!("{name}({}{arguments})", if of.distinct { "DISTINCT " } else { "" })

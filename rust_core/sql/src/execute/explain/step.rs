@@ -3,6 +3,7 @@
 use phantom_base::Nanos;
 use phantom_types::quoted;
 
+use super::Placement;
 use crate::execute::estimate::Estimate;
 use crate::execute::op::Count;
 
@@ -27,6 +28,10 @@ pub(crate) struct Step {
     pub inputs: Vec<Step>,
     /// Queries that stand in expressions, or in WITH, by their names.
     pub queries: Vec<(String, Step)>,
+    /// Where its inputs run.
+    pub placement: Option<Placement>,
+    /// If not empty, the lines that stand for the whole step: a task has formatted them.
+    pub formatted: Vec<String>,
 }
 
 /// How long a statement took that was run, in nanoseconds.
@@ -37,7 +42,7 @@ pub(crate) struct Total {
 }
 
 /// A time as it is shown: milliseconds, of each run.
-fn ms(ns: Nanos, loops: u64) -> String {
+pub(super) fn ms(ns: Nanos, loops: u64) -> String {
     let us = ns / loops.max(1) / 1_000;
     format!("{}.{:03}", us / 1_000, us % 1_000)
 }
@@ -102,11 +107,15 @@ impl Step {
     }
 
     fn own_lines(&self, has_times: bool) -> Vec<String> {
+        if !self.formatted.is_empty() {
+            return self.formatted.clone();
+        }
         let details = self.details.iter().map(|(name, text)| format!("  {name}: {text}"));
         let rows = self.rows.and_then(Estimate::shown);
         let rows = rows.map_or_else(String::new, |rows| format!("  (rows={rows})"));
         let title = self.title() + &rows + &self.actual(has_times);
         let mut lines: Vec<String> = [title].into_iter().chain(details).collect();
+        lines.extend(self.placement.iter().flat_map(|placement| placement.lines(has_times)));
         if let Some(count) = self.count.filter(|count| count.removed > 0) {
             lines.push(format!("  Rows Removed by Filter: {}", each(count.removed, count.loops)));
         }
@@ -168,7 +177,10 @@ impl Step {
     }
 
     /// The lines of an object.
-    fn plan(&self, name: Option<&str>, has_times: bool) -> Vec<String> {
+    pub fn plan(&self, name: Option<&str>, has_times: bool) -> Vec<String> {
+        if !self.formatted.is_empty() {
+            return self.formatted.clone();
+        }
         let (relation, alias) = self.relation.clone().unzip();
         let said = [
             ("Node Type", Some(self.node.clone())),
@@ -184,6 +196,7 @@ impl Step {
         let rows = self.rows.and_then(Estimate::shown);
         fields.extend(rows.map(|rows| format!("\"Plan Rows\": {rows}")));
         fields.extend(self.actual_fields(has_times));
+        fields.extend(self.placement.iter().flat_map(|placement| placement.fields(has_times)));
         let queries = self.queries.iter().map(|(name, step)| step.plan(Some(name), has_times));
         let plans: Vec<_> =
             queries.chain(self.inputs.iter().map(|step| step.plan(None, has_times))).collect();
@@ -198,7 +211,7 @@ impl Step {
 }
 
 /// A text as JSON has it.
-fn json(text: &str) -> String {
+pub(super) fn json(text: &str) -> String {
     let one = |c: char| match c {
         '"' | '\\' => format!("\\{c}"),
         c if c.is_control() => format!("\\u{:04x}", u32::from(c)),

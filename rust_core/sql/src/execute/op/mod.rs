@@ -26,10 +26,12 @@ pub(super) use change::{
     Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LockRows, LockedRows, Modify,
     ModifyParts, NewRows, PassOver, References, RowByRow, RowsOf, Taken,
 };
+pub(super) use derived::GatheredRows;
 pub(super) use derived::{
     Append, Combine, CommonReader, CommonRows, Each, EachCall, EachParts, Failures, Maker,
     MemberColumn, Recursive, RecursiveParts, SubqueryColumn, SubqueryParts, ValueRows,
 };
+pub use derived::{Exchange, Gathered};
 pub(super) use distinct::Distinct;
 pub(super) use filter::{Filter, Project};
 pub(super) use index::{Access, Order, Presorted, Sorted, access, scan_rows};

@@ -120,7 +120,8 @@ impl Scan {
             }
             Access::Range { start, end } => {
                 if self.source.is_none() {
-                    let source = cx.storage.scan(table, start.as_deref(), end.as_deref())?;
+                    let source =
+                        cx.storage.scan_unordered(table, start.as_deref(), end.as_deref())?;
                     self.source = Some(source);
                 }
                 let source = self.source.as_mut().expect("it was opened");
