@@ -53,6 +53,7 @@ _COUNTERS = {
     "stalls": "Writes that waited for a flush or compaction.",
     "statement_repeats": "Statements restarted because a row had changed.",
     "commit_recoveries": "Commits across shards that this node took over from their coordinator.",
+    "remote_shard_reads": "Requests for rows of shards that this node had no usable replica of.",
     "shard_deadlocks": "Deadlocks across shards that were broken at a leader on this node.",
     "sql_memory_refused": "Allocations refused with 53200 because --sql-memory was used up.",
     "statements": "Statements run for this node's sessions.",

@@ -202,6 +202,11 @@ impl Horizon {
         state.sight(group, state.oldest(group), &Arc::default())
     }
 
+    /// The timestamp of the oldest running read.
+    pub fn oldest_running(&self) -> Option<Timestamp> {
+        self.0.lock().running.front().map(|(at, _)| *at)
+    }
+
     /// Advances the horizon to `wanted`, or as far as running reads allow; returns the new horizon.
     pub fn advance(&self, wanted: Timestamp) -> Timestamp {
         let mut state = self.0.lock();

@@ -33,7 +33,7 @@ use crate::replication::{Applied, Observer};
 use former::FormerTables;
 
 pub use own::{OwnObjects, own_objects, own_statistics, seen_from};
-pub use placement::{Placement, SYSTEM_SET};
+pub use placement::{Placement, SYSTEM_SET, ShardSizes};
 
 const _: () = assert!(RelationId::STATISTICS.number == STATISTICS, "both crates mean one relation");
 
@@ -52,6 +52,8 @@ pub struct Catalog {
     shard_schemas: Arc<Mutex<Map<(u32, u32), u32>>>,
     former: Arc<Mutex<FormerTables>>,
     placement: Arc<RwLock<Placement>>,
+    /// The sizes of relations by set, as the leaders of shards have announced them.
+    remote_sizes: Arc<Mutex<ShardSizes>>,
     /// Set when a range of shards is applied, until the control plane has been notified.
     has_new_ranges: Arc<AtomicBool>,
     /// The storage engine, once the catalog is loaded.
@@ -217,8 +219,20 @@ impl Relations for Catalog {
 }
 
 impl Catalog {
-    /// About how many bytes a relation takes here.
+    /// About how many bytes a relation takes here, or at its leader if this node has no replica.
     fn bytes_of(&self, set: u32, number: u32) -> u64 {
+        match self.local_bytes_of(set, number) {
+            0 => self
+                .remote_sizes
+                .lock()
+                .get(&set)
+                .and_then(|it| it.get(&number).copied())
+                .unwrap_or(0),
+            bytes => bytes,
+        }
+    }
+
+    fn local_bytes_of(&self, set: u32, number: u32) -> u64 {
         let relation = RelationId { set, number };
         let (start, end) = (relation.prefix(), relation.end());
         let engine = self.engine.get();

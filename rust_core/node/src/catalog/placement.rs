@@ -5,7 +5,7 @@
 
 use minicbor::Encoder;
 use phantom_base::sync::Ordering;
-use phantom_base::{Error, GroupId, NodeId, Result};
+use phantom_base::{Error, GroupId, Map, NodeId, Result, Set};
 use phantom_mvcc::key::RelationId;
 use phantom_sql::catalog::{Distribution, FIRST_DATABASE, FIRST_SHARD_SET, Table};
 
@@ -19,6 +19,9 @@ pub(super) const SHARD_RANGES: RelationId = RelationId { set: SYSTEM_SET, number
 const SHARDS_MAX: u32 = 1_024;
 
 const WRITES: &str = "a Vec takes every write";
+
+/// The bytes of relations, by set and relation.
+pub type ShardSizes = Map<u32, Map<u32, u64>>;
 
 /// The sets whose groups this node has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -87,6 +90,24 @@ impl Catalog {
     pub fn shard_bytes(&self, table: &Table, set: u32) -> u64 {
         let indexes = table.indexes.iter().map(|index| index.storage_id);
         indexes.chain([table.storage_id]).map(|number| self.bytes_of(set, number)).sum()
+    }
+
+    /// Measures the distributed tables and their indexes in some local sets. May block on the disk.
+    pub fn measure(&self, sets: &Set<u32>) -> ShardSizes {
+        let mut sizes: ShardSizes = sets.iter().map(|set| (*set, Map::new())).collect();
+        for table in self.snapshot().tables().filter(|table| table.is_distributed()) {
+            for (set, relations) in sizes.range_mut(table.sets()) {
+                let numbers =
+                    table.indexes.iter().map(|it| it.storage_id).chain([table.storage_id]);
+                relations.extend(numbers.map(|number| (number, self.local_bytes_of(*set, number))));
+            }
+        }
+        sizes
+    }
+
+    /// Takes the sizes that a peer has measured.
+    pub fn note_remote_sizes(&self, sizes: ShardSizes) {
+        self.remote_sizes.lock().extend(sizes);
     }
 
     /// Writes [[database, descriptor]..] of all distributed and reference tables.

@@ -1,7 +1,7 @@
 //! Adapts `Replication` to the traits that gateways and leaders use, and translates its
 //! refusals.
 
-use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Term, Timestamp};
+use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
 
 use crate::gateway;
 use crate::leader::{FullDisk, NoSpace, Refusal, Replica};
@@ -35,11 +35,19 @@ impl Replica for Replication {
 
 impl gateway::Leaders for Replication {
     fn leader(&self, group: GroupId) -> NodeId {
-        Self::leader(self, group)
+        self.route(group).0
+    }
+
+    fn voters(&self, group: GroupId) -> Vec<NodeId> {
+        self.routes().of(group).map_or_else(|| Self::voters(self, group), |it| it.voters.clone())
+    }
+
+    fn is_readable(&self, group: GroupId) -> bool {
+        Self::is_readable(self, group)
     }
 
     fn term(&self, group: GroupId) -> Term {
-        Self::term(self, group)
+        self.route(group).1
     }
 
     fn is_connected(&self, peer: NodeId) -> bool {
@@ -68,9 +76,9 @@ impl gateway::Leaders for Replication {
 
     fn led_groups(&self) -> Vec<GroupId> {
         let is_reached = |leader| leader == self.node() || Self::is_connected(self, leader);
-        let shards = self
-            .groups()
-            .filter(|group| *group > GroupId::ROWS && is_reached(Self::leader(self, *group)));
+        let known: Set<GroupId> = self.groups().chain(self.routes().shards()).collect();
+        let shards =
+            known.into_iter().filter(|it| *it > GroupId::ROWS && is_reached(self.route(*it).0));
         std::iter::once(GroupId::ROWS).chain(shards).collect()
     }
 }

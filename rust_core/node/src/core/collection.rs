@@ -66,15 +66,15 @@ impl NodeCore {
         if !self.take_search() {
             return;
         }
-        self.collect_versions();
+        self.collect_versions(now);
         self.search_for_dropped();
     }
 
-    fn collect_versions(&mut self) {
+    fn collect_versions(&mut self, now: Nanos) {
         let newest_ms = self.replication.hlc().ms();
         let wanted = Timestamp::from_ms(newest_ms.saturating_sub(self.collection.keep_ns / MS));
         let horizon = Arc::clone(self.leaders.horizon());
-        horizon.advance(wanted);
+        horizon.advance(wanted.min(self.announcements.oldest_peer_read(now)));
         let engine = Arc::clone(self.replication.engine());
         for set in self.catalog.sets() {
             let group = group_of_set(set);

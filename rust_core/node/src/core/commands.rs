@@ -30,6 +30,7 @@ impl NodeCore {
         incarnation: u32,
         features: u64,
     ) -> Result<(), BadFrame> {
+        self.announcements.on_link(peer);
         self.replication.connected(peer, incarnation, features)
     }
 

@@ -59,6 +59,7 @@ impl NodeCore {
             ("commits_by_several_groups", self.commits.counts().commits),
             ("commit_recoveries", self.commits.counts().recoveries),
             ("shard_deadlocks", self.leaders.deadlocks()),
+            ("remote_shard_reads", self.remote_reads.sent()),
             ("prepared_parts", prepared as u64),
             ("commit_outcomes", outcomes as u64),
             ("sessions", sessions as u64),

@@ -52,7 +52,7 @@ use crate::replication::{self, Both, Replication};
 use crate::runtime::real::trim;
 use crate::runtime::{Pool, Runtime};
 use crate::session::{Below, Logins, SessionEvent, SessionId, Sessions};
-use crate::span::{Resources, Spans};
+use crate::span::{RemoteReads, Resources, Spans};
 
 /// The memory limit of one query in bytes; operators cannot spill to disk.
 const QUERY_MEMORY_BYTES: usize = 256 << 20;
@@ -98,6 +98,8 @@ pub struct NodeCore {
     gateway: Gateway,
     spans: Spans,
     span_resources: Resources,
+    remote_reads: RemoteReads,
+    announcements: carry::Announcements,
     commits: commit::Commits,
     parts: Parts,
     sessions: Sessions,
@@ -192,7 +194,9 @@ impl NodeCore {
         shared.random = SeededRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.clock = Some(Arc::clone(&clock));
-        let span_resources = Resources::beside(&mut shared, &runtime, &clock);
+        let remote_reads = RemoteReads::new(&runtime, of_query.clone());
+        let span_resources =
+            Resources::beside(&mut shared, &runtime, &clock, remote_reads.fetchers());
         let workers = Arc::clone(&runtime);
         let mut sessions = Sessions::new(node.0, settings.sessions_max, catalog.clone(), workers);
         configure(&mut sessions, settings, &replication, &clock, &mut *random);
@@ -202,6 +206,8 @@ impl NodeCore {
             gateway: Gateway::new(node, of_query),
             spans: Spans::new(&runtime, settings.intents_from_bytes),
             span_resources,
+            remote_reads,
+            announcements: carry::Announcements::new(&runtime),
             commits: commit::Commits::new(parts),
             sessions,
             replication,

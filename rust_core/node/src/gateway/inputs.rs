@@ -25,6 +25,8 @@ pub enum Owner {
     Span(u64, GroupId),
     /// A commit across groups, and one of its participants.
     Commit(u64, GroupId),
+    /// A run that waits for remote shards, and one of its requests.
+    Remote(u64, u64),
 }
 
 /// A new request for the gateway.
@@ -209,6 +211,14 @@ pub trait Leaders {
     fn named_by_all(&self) -> u64;
     /// The total bytes of the entries applied here, and the newest commit timestamp among them.
     fn position(&self) -> (u64, Timestamp);
+    /// The voters of a group, if they are known.
+    fn voters(&self, _group: GroupId) -> Vec<NodeId> {
+        Vec::new()
+    }
+    /// Whether this node has a replica of a group that may be read.
+    fn is_readable(&self, _group: GroupId) -> bool {
+        true
+    }
     /// Whether the cluster has shards.
     fn has_shards(&self) -> bool {
         false

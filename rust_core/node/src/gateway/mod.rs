@@ -178,7 +178,8 @@ impl Gateway {
 
     fn start(&mut self, context: Context<'_>, start: Start) {
         let Start { owner, group, catalog_version, work, part, pid, held, .. } = start;
-        let (lock_timeout_ms, staleness) = (start.lock_timeout_ms, start.staleness.map(Box::new));
+        let staleness = start.staleness.filter(|_| context.leaders.is_readable(group));
+        let (lock_timeout_ms, staleness) = (start.lock_timeout_ms, staleness.map(Box::new));
         let mut memory = self.memory.share();
         let refused = memory.resize(flows::COPIES * work.size_bytes()).err();
         let txn = part.as_ref().map_or_else(|| self.next_txn(context.leaders), |part| part.txn);

@@ -12,6 +12,7 @@ use super::commit::bound_to;
 use super::point::{Evaluated, PointJob};
 use super::rows::{self, Wanted};
 use super::sequences::{Aside, Calls};
+use super::shards::OpenRead;
 use super::steps::{Running, Stepped, StepsJob};
 use super::transactions::Scope;
 use super::transactions::locks::mode_of_write;
@@ -20,7 +21,7 @@ use super::transactions::snapshots::StorageCheck;
 use super::work::{
     Advisory, AdvisoryAsk, Expected, Origin, Query, RowPut, RowSpan, Rows, SystemRows, Work,
 };
-use super::work::{Prepare, ShardWork};
+use super::work::{Prepare, ShardReply, ShardWork};
 use super::{Context, point};
 use crate::replication::entry::BoundTable;
 
@@ -239,6 +240,7 @@ impl Job {
     pub fn bound_tables(&self) -> Vec<BoundTable> {
         match self {
             Self::Commit(tables) => tables.clone(),
+            Self::Shard(ShardWork::Fence(fence)) => fence.tables.clone(),
             Self::Shard(ShardWork::Apply(apply, _)) => apply.tables.clone(),
             job => bound_to(job.tables()),
         }
@@ -251,6 +253,9 @@ impl Job {
             Self::Steps(job) => job.reads(),
             Self::ReadRows(spans) => rows::reads(spans),
             Self::Shard(ShardWork::Fence(fence)) => fence.span(),
+            Self::Shard(ShardWork::Read(read)) => {
+                Reads::Span(read.range.0.clone(), read.range.1.clone())
+            }
             _ => return None,
         })
     }
@@ -326,6 +331,8 @@ pub enum Task {
     Step(Box<Running>),
     /// Read system rows.
     Scan(Reader, Vec<RowSpan>),
+    /// Read for a node that has no replica.
+    Read(Box<OpenRead>),
 }
 
 /// Keys to look up.
@@ -361,6 +368,8 @@ pub enum Worked {
     Stepped(Box<Stepped>),
     /// System rows.
     SystemRows(Result<SystemRows, Error>),
+    /// The reply to a node that has no replica.
+    Read(Result<ShardReply, Error>),
 }
 
 impl Task {
@@ -384,6 +393,7 @@ impl Task {
                 Err(yielded) => return Turn::Again(Self::Step(yielded)),
             },
             Self::Scan(reader, spans) => Worked::SystemRows(rows::scan(&reader, &spans)),
+            Self::Read(read) => Worked::Read(read.run()),
         })
     }
 }
@@ -396,6 +406,7 @@ impl std::fmt::Debug for Task {
             Self::Evaluate(..) => "evaluate",
             Self::Step(_) => "step",
             Self::Scan(..) => "scan",
+            Self::Read(_) => "read",
         })
     }
 }

@@ -211,8 +211,10 @@ impl GroupLeader {
                 // A transaction with a snapshot reads at the snapshot, not at the barrier's timestamp.
                 let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
                 let at = snapshot.unwrap_or(stamp);
-                let until = if let Job::Shard(ShardWork::Fence(fence)) = &active.job {
-                    fence.at
+                let until = if let Job::Shard(work) = &active.job
+                    && let Some(at) = work.read_ts()
+                {
+                    at
                 } else {
                     self.note_reads(request, &reads);
                     // A prepared schema change above the snapshot may be in the catalog already.
@@ -269,13 +271,13 @@ impl GroupLeader {
             self.fail(context, request, lost_advisory_locks());
             return;
         }
-        if let Job::Shard(_) = self.get(request).job {
-            return self.fenced(context, request);
-        }
         if !self.has_its_schema(context.shared, request) {
             // Neither the gateway nor this node may have applied the drop of the table yet.
             self.fail(context, request, stale_schema());
             return;
+        }
+        if let Job::Shard(_) = self.get(request).job {
+            return self.fenced(context, request);
         }
         let scope = &self.get(request).scope;
         // A statement that runs again has waited for all commits so far, but still reads its snapshot.
@@ -508,6 +510,8 @@ impl GroupLeader {
             Worked::Evaluated(evaluated) => self.point_evaluated(context, request, evaluated),
             Worked::Stepped(stepped) => self.stepped(context, request, *stepped),
             Worked::SystemRows(rows) => self.system_rows(context, request, rows),
+            Worked::Read(Ok(reply)) => self.end_with(context, request, reply),
+            Worked::Read(Err(error)) => self.fail(context, request, error),
         }
     }
 }

@@ -73,7 +73,7 @@ pub(crate) use shards::lost_registration;
 pub(crate) use shared::stale_schema;
 pub use shared::{PLAN_BYTES_MAX, Shared, is_stale_schema};
 pub(crate) use steps::{Progress, REPEATS_MAX, Running, Stepped, too_much_returned, write_modes};
-pub(crate) use storage::{GroupStorage, TakenRows, whole_key_of};
+pub(crate) use storage::{GroupStorage, TakenRows, whole_key_of, whole_span};
 use transactions::advisory::lost_advisory_locks;
 pub use transactions::commits::Commits;
 use transactions::commits::Ended;

@@ -117,7 +117,8 @@ impl GroupStorage {
     }
 }
 
-fn whole_span(relation: RelationId, (start, end): KeySpan<'_>) -> (Vec<u8>, Vec<u8>) {
+/// The whole keys that bound a span of a relation.
+pub fn whole_span(relation: RelationId, (start, end): KeySpan<'_>) -> (Vec<u8>, Vec<u8>) {
     let from = start.map_or_else(|| relation.prefix().to_vec(), |key| relation.key(key));
     (from, end.map_or_else(|| relation.end().to_vec(), |key| relation.key(key)))
 }

@@ -136,9 +136,9 @@ impl Replication {
         self.stamps.is_settled()
     }
 
-    /// Whether this node has replicas of shards, beside the two groups of its formation.
+    /// Whether the cluster has shards, on this node or on others.
     pub fn has_shards(&self) -> bool {
-        self.marks.len() > 2
+        self.marks.len() > 2 || self.routes.shards().next().is_some()
     }
 
     /// The last index that this node has applied of a group.

@@ -41,6 +41,7 @@ mod free_space;
 mod groups;
 mod log_view;
 mod peers;
+mod routes;
 mod syncs;
 mod workers;
 
@@ -73,6 +74,7 @@ use workers::{EngineWorker, LogWorker};
 
 use crate::link::Link;
 use crate::runtime::{Mailbox, Runtime};
+pub use routes::{Route, Routes};
 
 /// The settings with which replication is opened.
 pub struct Settings {
@@ -180,6 +182,7 @@ pub struct Replication {
     log_moved: Mailbox<()>,
     reports: Mailbox<Report>,
     marks: Map<GroupId, Mark>,
+    routes: Routes,
     pending: Effects,
     received_bytes: usize,
     log_bytes_max: u64,
@@ -262,6 +265,7 @@ impl Replication {
             log_moved,
             reports,
             marks,
+            routes: Routes::default(),
             pending: Effects::default(),
             received_bytes: 0,
             log_bytes_max: settings.log_bytes_max,

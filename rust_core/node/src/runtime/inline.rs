@@ -35,7 +35,7 @@ impl Source {
 
 /// A runtime without threads of its own.
 pub struct Inline {
-    spawner: Arc<dyn Spawner>,
+    pub(super) spawner: Arc<dyn Spawner>,
     alive: Arc<Alive>,
     random: Mutex<SeededRandom>,
     sql: Arc<JobQueue>,

@@ -10,6 +10,7 @@
 //! Workers post their results to a `Mailbox`, which signals one eventfd. No worker touches the
 //! node's state.
 
+mod coroutine;
 mod inline;
 mod mailbox;
 mod queue;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use phantom_base::{SeededRandom, Spawner};
 
+pub use coroutine::{Coroutine, Pauser};
 pub use mailbox::{Mailbox, Waker};
 pub use queue::WorkerWaker;
 
@@ -85,6 +87,14 @@ impl Runtime {
     /// parse pool's threads when the first text is parsed.
     pub fn inline(spawner: Arc<dyn Spawner>, random: SeededRandom) -> Self {
         Self { mode: Mode::Inline(Inline::new(spawner, random)), waker: Waker::silent() }
+    }
+
+    /// The source of threads, for coroutines.
+    pub fn spawner(&self) -> Arc<dyn Spawner> {
+        Arc::clone(match &self.mode {
+            Mode::Threads(threads) => &threads.spawner,
+            Mode::Inline(inline) => &inline.spawner,
+        })
     }
 
     /// Whether `step` must be called.

@@ -66,7 +66,7 @@ impl Alive {
 
 /// Real workers.
 pub struct Threads {
-    spawner: Arc<dyn Spawner>,
+    pub(super) spawner: Arc<dyn Spawner>,
     alive: Arc<Alive>,
     sql: Arc<JobQueue>,
     parse: Arc<ParseQueue>,

@@ -1,14 +1,51 @@
 //! Clock rounds, which give a snapshot of all groups its timestamp.
 //!
-//! Every acknowledged commit has reached a majority of nodes in stamped frames. So after this
-//! node has merged the clocks of a majority, read later than a statement arrived, its own clock is
-//! at or above every commit that was acknowledged before that statement. This rests on every node
-//! having a replica of every group.
+//! Every acknowledged commit has reached a majority of its group in stamped frames: two nodes or more, if the group
+//! has three voters. So once this node has merged the clocks of all nodes but one, read later than a statement
+//! arrived, its own clock is at or above every commit acknowledged before that statement. The voters of smaller groups
+//! must all answer. This needs no exact list of any group's members.
+//!
+//! Nodes that are down cannot answer, and must not stop queries of other groups. A round without them is *partial*:
+//! it covers only the groups of which a majority has answered.
 
-use phantom_base::{Map, Nanos, NodeId};
+use phantom_base::{GroupId, Map, Nanos, NodeId};
+
+use crate::replication::Replication;
 
 /// An unanswered round is sent again after this long.
 const RESEND_NS: Nanos = 20_000_000;
+
+/// A round does not wait for a node that has sent nothing for this long.
+const SILENCE_NS: Nanos = 2_000_000_000;
+
+/// What a finished round covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coverage {
+    /// Every acknowledged commit.
+    All,
+    /// The commits of groups that have a reachable majority.
+    Partial,
+}
+
+/// A node, as a round sees it.
+#[derive(Clone, Copy, Debug)]
+struct Asked {
+    has_answered: bool,
+    is_down: bool,
+    is_indispensable: bool,
+    votes_for_catalog: bool,
+}
+
+fn coverage(nodes: impl Iterator<Item = Asked> + Clone) -> Option<Coverage> {
+    let missing = nodes.clone().filter(|node| !node.has_answered);
+    let spare = usize::from(nodes.clone().count() >= 3);
+    if missing.clone().count() <= spare && missing.clone().all(|node| !node.is_indispensable) {
+        return Some(Coverage::All);
+    }
+    let voters = nodes.filter(|node| node.votes_for_catalog);
+    let has_majority = voters.clone().filter(|node| node.has_answered).count() > voters.count() / 2;
+    (has_majority && missing.clone().all(|node| node.is_down)).then_some(Coverage::Partial)
+}
 
 /// The rounds of one node. Statements that arrive together share one.
 #[derive(Debug, Default)]
@@ -50,10 +87,22 @@ impl ClockRounds {
         }
     }
 
-    /// Whether a majority of `members`, counting this node, has answered a round.
-    pub fn is_complete(&self, round: u64, members: usize) -> bool {
-        let peers = self.answered.values().filter(|answered| **answered >= round).count();
-        peers + 1 > members / 2
+    fn has_answered(&self, peer: NodeId, round: u64) -> bool {
+        self.answered.get(&peer).is_some_and(|answered| *answered >= round)
+    }
+
+    /// What a round covers; `None` while it must wait for more answers.
+    pub fn coverage(&self, round: u64, replication: &Replication) -> Option<Coverage> {
+        let (routes, catalog) = (replication.routes(), replication.voters(GroupId::ROWS));
+        // A voter may have joined so recently that this node's list lacks it.
+        let mut nodes = routes.voters().clone();
+        nodes.extend(replication.nodes());
+        coverage(nodes.iter().map(|&node| Asked {
+            has_answered: node == replication.node() || self.has_answered(node, round),
+            is_down: !replication.is_connected(node) || !replication.hears(node, SILENCE_NS),
+            is_indispensable: routes.is_indispensable(node),
+            votes_for_catalog: catalog.contains(&node),
+        }))
     }
 }
 
@@ -68,10 +117,34 @@ mod tests {
         assert_eq!(rounds.take_due(0), Some(first));
         let second = rounds.join();
         rounds.note_answer(NodeId(2), first);
-        assert!(rounds.is_complete(first, 3));
-        assert!(!rounds.is_complete(first, 5));
-        assert!(!rounds.is_complete(second, 3));
+        assert!(rounds.has_answered(NodeId(2), first) && !rounds.has_answered(NodeId(2), second));
         assert_eq!((rounds.take_due(1), rounds.take_due(2)), (Some(second), None));
         assert_eq!(rounds.take_due(1 + RESEND_NS), Some(second));
+    }
+
+    /// One letter a node: answered, slow or down; a capital is the only voter of a shard.
+    fn of(nodes: &str) -> Option<Coverage> {
+        coverage(nodes.chars().enumerate().map(|(at, it)| Asked {
+            has_answered: it.eq_ignore_ascii_case(&'a'),
+            is_down: it.eq_ignore_ascii_case(&'d'),
+            is_indispensable: it.is_uppercase(),
+            votes_for_catalog: at < 3,
+        }))
+    }
+
+    #[test]
+    fn a_round_does_without_one_node_unless_that_alone_holds_a_shard() {
+        for nodes in ["a", "aas", "aad", "aaaas", "aaAAd"] {
+            assert_eq!(of(nodes), Some(Coverage::All), "{nodes}");
+        }
+        for nodes in ["as", "ass", "aaass", "aaads", "aaS"] {
+            assert_eq!(of(nodes), None, "{nodes}");
+        }
+    }
+
+    #[test]
+    fn a_round_without_nodes_that_are_down_is_partial_and_needs_a_majority() {
+        assert_eq!([of("aaadd"), of("aaD")], [Some(Coverage::Partial); 2]);
+        assert_eq!([of("add"), of("addaa")], [None; 2]);
     }
 }

@@ -6,10 +6,11 @@
 //! ```text
 //! statement  runs a query over several groups     snapshot  fences and opens the local replicas
 //! writes     takes its writes to their leaders    storage   the executor's view of them
-//! clock      gives snapshots their timestamps
+//! clock      gives snapshots their timestamps       remote    reads shards that are on other nodes
 //! ```
 
 mod clock;
+mod remote;
 mod snapshot;
 mod statement;
 mod storage;
@@ -28,8 +29,11 @@ use phantom_sql::catalog::Table;
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, QueryMemory};
 
-use self::clock::ClockRounds;
+use self::clock::{ClockRounds, Coverage};
+use self::remote::Fetchers;
+pub use self::remote::RemoteReads;
 use self::statement::Statement;
+use self::storage::ShardedStorage;
 pub use self::writes::tables_in;
 use crate::catalog::Catalog;
 use crate::gateway::{self, Gateway, Input, LEADER_WAIT_NS, News, Owner, Start};
@@ -120,6 +124,8 @@ pub struct Resources {
     pub memory: QueryMemory,
     /// The SQL workers.
     pub runtime: Arc<Runtime>,
+    /// Reads of remote shards.
+    pub fetchers: Fetchers,
     /// The clock of EXPLAIN ANALYZE.
     pub clock: Arc<dyn Clock>,
     /// The source for volatile functions.
@@ -168,6 +174,8 @@ struct Link {
     owner: Owner,
     caller: Caller,
     in_flight: Set<GroupId>,
+    /// `Routes::voter_changes` when its last clock round began; `None` if that round was partial.
+    covered_voters: Option<u64>,
     end: Option<News>,
 }
 
@@ -230,19 +238,28 @@ impl Flows<'_, '_> {
 
     fn await_clock_round(&mut self) {
         let round = self.queues.rounds.join();
+        self.job.covered_voters = Some(self.context.replication.routes().voter_changes());
         self.wait(Wait::Clock(round, self.context.now + LEADER_WAIT_NS));
     }
 
+    /// Whether the last clock round may have missed a commit: it was partial, or voters have changed since.
+    fn has_partial_round(&self) -> bool {
+        self.job.covered_voters != Some(self.context.replication.routes().voter_changes())
+    }
+
     /// Gives a run to the SQL workers until it has something to report.
-    fn work(&mut self, running: Box<Running>) {
+    fn work(&mut self, running: Box<Running>, storage: &ShardedStorage) {
         let (id, mailbox, mut running) = (self.id, self.queues.stepped.clone(), Some(running));
-        self.context.node.runtime.submit_turns(Box::new(move || {
-            match running.take().expect("it ends once").step() {
-                Ok(stepped) => mailbox.post((id, stepped)),
-                Err(yielded) => running = Some(yielded),
-            }
-            running.is_some()
-        }));
+        storage.submit(
+            &self.context.node.runtime,
+            Box::new(move || {
+                match running.take().expect("it ends once").step() {
+                    Ok(stepped) => mailbox.post((id, stepped)),
+                    Err(yielded) => running = Some(yielded),
+                }
+                running.is_some()
+            }),
+        );
     }
 
     fn tell(&mut self, news: News) {
@@ -366,7 +383,10 @@ impl Spans {
         };
         let id = self.next;
         self.next += 1;
-        self.jobs.insert(id, (kind, Link { owner, caller, in_flight: Set::new(), end: None }));
+        self.jobs.insert(
+            id,
+            (kind, Link { owner, caller, in_flight: Set::new(), covered_voters: None, end: None }),
+        );
         assert!(self.by_owner.insert(owner, id).is_none(), "{owner:?} has one job at a time");
         self.events.push_back((id, Event::Start));
     }
@@ -409,12 +429,16 @@ impl Spans {
     pub fn poll(&mut self, replication: &mut Replication, now: Nanos) {
         let Queues { rounds, waiting, stepped, .. } = &mut self.queues;
         self.events.extend(stepped.take().into_iter().map(|(id, it)| (id, Event::Stepped(it))));
-        let members = replication.formation().members.len();
+
         waiting.retain(|id, wait| {
             let event = match *wait {
                 Wait::Clock(round, _)
-                    if replication.is_settled() && rounds.is_complete(round, members) =>
+                    if replication.is_settled()
+                        && let Some(coverage) = rounds.coverage(round, replication) =>
                 {
+                    if let (Coverage::Partial, Some((_, job))) = (coverage, self.jobs.get_mut(id)) {
+                        job.covered_voters = None;
+                    }
                     Event::Resume
                 }
                 Wait::Clock(_, give_up) if now >= give_up => Event::Failed(no_majority()),
@@ -497,8 +521,14 @@ fn no_majority() -> Error {
 
 impl Resources {
     /// Takes the engine, the catalog and the limits that this node's leaders use.
-    pub fn beside(leaders: &mut Shared, runtime: &Arc<Runtime>, clock: &Arc<dyn Clock>) -> Self {
+    pub fn beside(
+        leaders: &mut Shared,
+        runtime: &Arc<Runtime>,
+        clock: &Arc<dyn Clock>,
+        fetchers: Fetchers,
+    ) -> Self {
         Self {
+            fetchers,
             engine: Arc::clone(&leaders.engine),
             horizon: Arc::clone(&leaders.horizon),
             catalog: leaders.catalog.clone(),

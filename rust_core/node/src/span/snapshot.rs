@@ -1,9 +1,10 @@
-//! Opens a statement's snapshot of several groups on this node's replicas.
+//! Opens a statement's snapshot of several groups.
 //!
 //! 1. A clock round gives the timestamp, unless the transaction has one and only reads.
 //! 2. Each group's leader *fences* it: later commits get greater timestamps, and earlier ones are
 //!    waited for. The leader answers with its applied index.
-//! 3. Once the local replicas have applied those indexes, they are read.
+//! 3. Once the local replicas have applied those indexes, they are read. A shard without a usable
+//!    replica here is read from its leader.
 
 use phantom_base::sync::Arc;
 use phantom_base::{
@@ -16,13 +17,19 @@ use phantom_sql::catalog::Table;
 use phantom_sql::statement::Planned;
 use phantom_sql::system::NOBODYS;
 
-use super::storage::ShardedStorage;
+use super::remote::{Fetcher, Pages, RemoteStorage};
+use super::storage::{SetStorage, ShardedStorage};
 use super::writes::tables_in;
 use super::{Context, Flows, Query, Wait};
+use crate::MEMBERS;
 use crate::catalog::{group_of_set, set_of_group};
 use crate::gateway::LEADER_WAIT_NS;
 use crate::leader::work::{Fence, KeyRange, Level, ShardWork, Work};
 use crate::leader::{GroupStorage, StorageCheck, TakenRows, WRITER, schema_key_in, stale_schema};
+use crate::replication::entry::BoundTable;
+
+/// A shard is read from its leader if the local replica is still behind after this long.
+const REPLICA_WAIT_NS: Nanos = 1_000_000_000;
 
 /// The groups that a statement may read.
 pub fn groups_of(query: &Query) -> Set<GroupId> {
@@ -44,7 +51,8 @@ pub struct Fences {
     /// The indexes that the local replicas have not applied yet.
     missing: Map<GroupId, LogIndex>,
     taken: Map<GroupId, TakenRows>,
-    give_up: Nanos,
+    /// When the last leader answered.
+    answered: Nanos,
 }
 
 impl Fences {
@@ -53,7 +61,10 @@ impl Fences {
         let fences = Self::none(flows.context);
         let is_serializable = query.level() == Level::Serializable;
         for group in groups_of(query) {
-            let fence = fence_of(&query.planned, set_of_group(group), fences.at);
+            let mut fence = fence_of(&query.planned, set_of_group(group), fences.at);
+            if may_be_remote(group, flows.context) {
+                fence.tables = committed_tables(query, group);
+            }
             let work = Work::Shard(ShardWork::Fence(Box::new(fence)));
             let has_session_locks = group == GroupId::ROWS && query.caller.held.is_some();
             // A leader needs the transaction only to note its reads, or to know its own locks.
@@ -69,7 +80,7 @@ impl Fences {
     /// No fences: the replicas are read as they are, and the leaders compare what that shows.
     pub fn none(context: &mut Context<'_>) -> Self {
         let at = context.replication.clock_now();
-        Self { at, missing: Map::new(), taken: Map::new(), give_up: 0 }
+        Self { at, missing: Map::new(), taken: Map::new(), answered: 0 }
     }
 
     /// Takes a leader's answer.
@@ -84,7 +95,7 @@ impl Fences {
             self.missing.insert(group, index);
         }
         self.taken.insert(group, taken.into_iter().collect());
-        self.give_up = now + LEADER_WAIT_NS;
+        self.answered = now;
     }
 
     /// The groups in which another transaction keeps writers out of one of these tables.
@@ -99,24 +110,37 @@ impl Fences {
         taken.filter(|(group, taken)| is_closed(**group, taken)).map(|(group, _)| *group).collect()
     }
 
-    /// What to wait for until the local replicas have caught up; `None` once they have.
+    /// What to wait for until the local replicas have caught up; `None` once those that will be read have.
     ///
     /// # Errors
-    /// `57P03` for a replica that stays behind.
+    /// `57P03` for a replica that stays behind, and cannot be replaced by its leader.
     pub fn catch_up(&mut self, context: &Context<'_>) -> Result<Option<Wait>> {
-        self.missing.retain(|group, index| context.replication.applied_index(*group) < *index);
-        match self.missing.first_key_value() {
-            Some((group, _)) if context.now >= self.give_up => {
-                let message = format!("this node's replica of group {} is behind", group.0);
-                Err(Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
-                    .with_hint("Nothing was done. Use another node, or see `phantomdb status`."))
+        let replication = &*context.replication;
+        self.missing.retain(|group, index| replication.applied_index(*group) < *index);
+        for (group, index) in &self.missing {
+            let may_be_remote = may_be_remote(*group, context);
+            let patience = if may_be_remote { REPLICA_WAIT_NS } else { LEADER_WAIT_NS };
+            // A replica without a vote is catching up, or about to be dropped.
+            let route = replication.routes().of(*group);
+            let votes = route.is_none_or(|route| route.voters.contains(&replication.node()));
+            let is_current = votes && replication.is_readable(*group);
+            if context.now < self.answered + patience && (is_current || !may_be_remote) {
+                return Ok(Some(Wait::Replica(*group, *index, self.answered + patience)));
             }
-            behind => Ok(behind.map(|(group, index)| Wait::Replica(*group, *index, self.give_up))),
+            if !may_be_remote {
+                return Err(behind(*group));
+            }
         }
+        Ok(None)
     }
 
-    /// Opens the replicas: at the transaction's snapshot if `snapshot` names one, with the newest
-    /// rows beside it for a write. Also returns the check that a worker must run first.
+    /// Whether this node's replica of a group has all that the fence has waited for.
+    fn is_local(&self, group: GroupId, context: &Context<'_>) -> bool {
+        context.replication.is_readable(group) && !self.missing.contains_key(&group)
+    }
+
+    /// Opens the groups: at the transaction's snapshot if `snapshot` names one, with the newest rows beside it
+    /// for a write. Also returns the check that a worker must run first.
     ///
     /// # Errors
     /// A stale schema, or `40001` if the versions were collected while this node was paused.
@@ -126,30 +150,51 @@ impl Fences {
         snapshot: Option<Timestamp>,
         context: &Context<'_>,
     ) -> Result<(ShardedStorage, Option<(StorageCheck, Reader)>)> {
-        let (mut sets, mut check) = (Map::new(), None);
+        let (mut sets, mut newest_sets, mut check) = (Map::new(), Map::new(), None);
+        let (at, mut fetcher) = (snapshot.unwrap_or(self.at), None::<Arc<Fetcher>>);
+        let has_newest = snapshot.is_some() && query.planned.query.is_write();
         for group in groups_of(query) {
             let (overlay, intents) = query.written_in(group);
-            let view = |at| {
-                let reading = context.node.horizon.read_replica(group, at, &intents);
-                let reader =
-                    Reader::new(Arc::clone(&context.node.engine), reading.ok_or_else(late)?);
-                Ok::<_, Error>(View::new(reader, &overlay))
-            };
-            let seen = view(snapshot.unwrap_or(self.at))?;
-            let has_newest = snapshot.is_some() && query.planned.query.is_write();
-            let newest = has_newest.then(|| view(self.at)).transpose()?;
-            if group == GroupId::ROWS && snapshot.is_some() && !query.changed_tables.is_empty() {
-                let tables = StorageCheck::of(query.changed_tables.clone());
-                check = Some((tables, seen.stored().clone()));
-            }
+            let is_fenced = self.taken.contains_key(&group);
             let (set, taken) = (set_of_group(group), self.taken.remove(&group).unwrap_or_default());
-            let views = (seen, newest);
-            sets.insert(
-                set,
-                GroupStorage::over(set, views, taken, intents, (snapshot.is_some(), None)),
-            );
+            let view = |at| {
+                let reading = context.node.horizon.read_replica(group, at, &intents)?;
+                Some(View::new(Reader::new(Arc::clone(&context.node.engine), reading), &overlay))
+            };
+            let is_local = self.is_local(group, context);
+            if let Some(seen) = is_local.then(|| view(at)).flatten() {
+                let newest = has_newest.then(|| view(self.at).ok_or_else(late)).transpose()?;
+                if group == GroupId::ROWS && snapshot.is_some() && !query.changed_tables.is_empty()
+                {
+                    let tables = StorageCheck::of(query.changed_tables.clone());
+                    check = Some((tables, seen.stored().clone()));
+                }
+                let level = (snapshot.is_some(), None);
+                let mut local = GroupStorage::over(set, (seen, newest), taken, intents, level);
+                newest_sets.extend(local.take_newest().map(|it| (set, SetStorage::Local(it))));
+                sets.insert(set, SetStorage::Local(local));
+                continue;
+            }
+            if !may_be_remote(group, context) {
+                return Err(if is_local { late() } else { behind(group) });
+            }
+            phantom_base::mark!("a_shard_is_read_from_its_leader");
+            if fetcher.is_none() {
+                // Peers keep their versions for the reads that this node has registered.
+                let reading = context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
+                fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?));
+            }
+            let pages = Pages::new(fetcher.clone().expect("created above"), group, at, intents);
+            let mut remote = RemoteStorage::new(set, pages, overlay, taken, snapshot.is_some());
+            if let Some(target) = query.planned.tables.first().filter(|_| !is_fenced) {
+                remote.assume_empty(target);
+            }
+            if has_newest {
+                newest_sets.insert(set, SetStorage::Remote(remote.newest_at(self.at)));
+            }
+            sets.insert(set, SetStorage::Remote(remote));
         }
-        Ok((ShardedStorage::new(sets), check))
+        Ok((ShardedStorage::new(sets, newest_sets, fetcher), check))
     }
 }
 
@@ -162,11 +207,37 @@ pub fn check_schemas(query: &Query, context: &Context<'_>) -> Result<()> {
     for table in query.planned.tables.iter().filter(|table| table.colocation != NOBODYS) {
         let set = table.sets().start;
         let (overlay, _) = query.written_in(group_of_set(set));
+        let is_own = overlay.get(&schema_key_in(set, table.oid)).is_some();
+        if !is_own && may_be_remote(group_of_set(set), context) {
+            continue; // The leader has checked it.
+        }
         if context.node.catalog.schema_version(set, table.oid, &overlay) != Some(table.version) {
             return Err(stale_schema());
         }
     }
     Ok(())
+}
+
+/// Whether a group may be read from its leader. Every node reads the catalog's group itself.
+fn may_be_remote(group: GroupId, context: &Context<'_>) -> bool {
+    group > GroupId::ROWS && context.replication.named_by_all() & MEMBERS != 0
+}
+
+/// The tables whose first shard is this group, except those that the transaction has changed.
+fn committed_tables(query: &Query, group: GroupId) -> Vec<BoundTable> {
+    let (set, (overlay, _)) = (set_of_group(group), query.written_in(group));
+    let tables = query.planned.tables.iter().filter(|table| {
+        table.is_distributed()
+            && table.sets().start == set
+            && overlay.get(&schema_key_in(set, table.oid)).is_none()
+    });
+    tables.map(|table| BoundTable::of(table)).collect()
+}
+
+fn behind(group: GroupId) -> Error {
+    let message = format!("this node's replica of group {} is behind", group.0);
+    Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
+        .with_hint("Nothing was done. Use another node, or see `phantomdb status`.")
 }
 
 fn fence_of(planned: &Planned, set: u32, at: Timestamp) -> Fence {
@@ -187,7 +258,7 @@ fn fence_of(planned: &Planned, set: u32, at: Timestamp) -> Fence {
     if planned.takes_locks() {
         skips.push(range(RelationId::schema(set)));
     }
-    Fence { at, reads: reads.into_iter().collect(), skips }
+    Fence { at, reads: reads.into_iter().collect(), skips, tables: Vec::new() }
 }
 
 fn late() -> Error {

@@ -1,4 +1,4 @@
-//! A spanning statement: the executor runs here, over this node's replicas of all its groups.
+//! A spanning statement: the executor runs here, over all its groups.
 //!
 //! Each *run* opens a snapshot, computes rows and writes on a SQL worker, and sends the writes to
 //! their leaders, which lock and compare them. At READ COMMITTED a changed row discards the run
@@ -62,6 +62,8 @@ struct Run {
     /// What the leaders have accepted.
     kept: Vec<(GroupId, Kept)>,
     has_intents: bool,
+    /// Whether its timestamp has come from a clock round, and the leaders have not confirmed it.
+    has_round: bool,
     /// For the writes that are on their way.
     writing: Share,
 }
@@ -152,6 +154,7 @@ impl Statement {
         } else if self.query.read_ts().is_some() && !self.query.planned.query.is_write() {
             self.stage = Stage::Fences(Fences::send(&self.query, flows));
         } else {
+            self.run.has_round = true;
             self.stage = Stage::Clock;
             flows.await_clock_round();
             return Ok(());
@@ -167,6 +170,12 @@ impl Statement {
         let Stage::Fences(fences) = &mut self.stage else { return Ok(()) };
         if flows.is_waiting() {
             return Ok(());
+        }
+        if std::mem::take(&mut self.run.has_round) && flows.has_partial_round() {
+            // The replies have carried the leaders' clocks, which cover the commits of their groups.
+            mark!("a_partial_clock_round_is_fenced_twice");
+            *fences = Fences::send(&self.query, flows);
+            return self.resume(flows);
         }
         let tables = &self.query.planned.tables;
         let closed = fences.closed_groups(tables);
@@ -224,8 +233,9 @@ impl Statement {
         let storage = Arc::new(storage);
         self.run.storage = Some(Arc::clone(&storage));
         let cancelled = Arc::clone(&self.is_cancelled);
-        let running = Running::spanning(input, storage, check, node.intents_from_bytes, cancelled);
-        flows.work(running);
+        let running =
+            Running::spanning(input, storage.clone(), check, node.intents_from_bytes, cancelled);
+        flows.work(running, &storage);
         Ok(())
     }
 
@@ -337,7 +347,8 @@ impl Statement {
 
     fn next_step(&mut self, flows: &mut Flows<'_, '_>) {
         self.stage = Stage::Working;
-        flows.work(self.run.parked.take().expect("a run is parked between its steps"));
+        let running = self.run.parked.take().expect("a run is parked between its steps");
+        flows.work(running, self.run.storage.as_ref().expect("a run has its storage"));
     }
 
     /// The executor is through: sends what remains to be written and locked.

@@ -1,4 +1,4 @@
-//! The executor's view of several groups: this node's replicas of them, at one timestamp.
+//! The executor's view of several groups at one timestamp: local replicas, and remote shards.
 //!
 //! A key names its shard, so a lookup reads one replica. A scan merges the shards in key order,
 //! unless its bounds confine it to one.
@@ -6,46 +6,84 @@
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};
 use phantom_sql::bound::LockStrength;
 use phantom_sql::catalog::Table;
 use phantom_sql::execute::{Fetch, KeySpan, RowSource, ScannedRow, Storage, StoredRow};
 
+use super::remote::{Fetcher, RemoteStorage};
 use crate::leader::GroupStorage;
+use crate::runtime::{Runtime, Steps};
+
+/// The rows of one set.
+pub enum SetStorage {
+    /// Read from this node's replica.
+    Local(GroupStorage),
+    /// Fetched from the leader.
+    Remote(RemoteStorage),
+}
+
+impl SetStorage {
+    fn rows(&self) -> &dyn Storage {
+        match self {
+            Self::Local(local) => local,
+            Self::Remote(remote) => remote,
+        }
+    }
+}
 
 /// The rows of several sets, as one transaction sees them.
 pub struct ShardedStorage {
-    sets: Map<u32, GroupStorage>,
+    sets: Map<u32, SetStorage>,
     /// See `Storage::newest`.
     newest: Option<Box<Self>>,
+    /// Present if any set is remote.
+    fetcher: Option<Arc<Fetcher>>,
 }
 
 impl ShardedStorage {
-    /// Joins the storages of sets. Either all of them have a view of the newest rows, or none.
-    pub fn new(mut sets: Map<u32, GroupStorage>) -> Self {
-        let newest = sets.iter_mut().filter_map(|(set, it)| Some((*set, it.take_newest()?)));
-        let newest: Map<u32, GroupStorage> = newest.collect();
-        let newest = (!newest.is_empty()).then(|| Box::new(Self { sets: newest, newest: None }));
-        Self { sets, newest }
+    /// Joins the storages of sets. `newest` has the newest rows of all of them, or of none.
+    pub fn new(
+        sets: Map<u32, SetStorage>,
+        newest: Map<u32, SetStorage>,
+        fetcher: Option<Arc<Fetcher>>,
+    ) -> Self {
+        let newest = (!newest.is_empty()).then(|| Box::new(Self::new(newest, Map::new(), None)));
+        Self { sets, newest, fetcher }
+    }
+
+    /// Gives the SQL workers steps that read this storage. They may pause for remote shards.
+    pub fn submit(&self, runtime: &Runtime, steps: Steps) {
+        runtime.submit_turns(match &self.fetcher {
+            Some(fetcher) => fetcher.suspendable(steps),
+            None => steps,
+        });
     }
 
     /// Whether a constraint check has found a row that the snapshot does not see.
     pub fn has_met_newer_row(&self) -> bool {
         let mut newest = self.newest.iter().flat_map(|newest| newest.sets.values());
-        newest.any(GroupStorage::has_returned_newer_row)
+        newest.any(|storage| match storage {
+            SetStorage::Local(local) => local.has_returned_newer_row(),
+            SetStorage::Remote(remote) => remote.has_returned_newer_row(),
+        })
     }
 
     /// Whether the snapshot, or the transaction itself, has this version of a row.
     pub fn sees(&self, table: &Table, key: &[u8], version: Timestamp) -> bool {
-        self.of_key(table, key).is_ok_and(|storage| storage.sees(version))
+        self.sets.get(&table.set_of(key)).is_some_and(|storage| match storage {
+            SetStorage::Local(local) => local.sees(version),
+            SetStorage::Remote(remote) => remote.sees(version),
+        })
     }
 
-    fn of_set(&self, table: &Table, set: u32) -> Result<&GroupStorage> {
+    fn of_set(&self, table: &Table, set: u32) -> Result<&dyn Storage> {
         let unfenced = || Error::internal(format!("set {set} of {} is not fenced", table.name));
-        self.sets.get(&set).ok_or_else(unfenced)
+        self.sets.get(&set).map(SetStorage::rows).ok_or_else(unfenced)
     }
 
-    fn of_key(&self, table: &Table, key: &[u8]) -> Result<&GroupStorage> {
+    fn of_key(&self, table: &Table, key: &[u8]) -> Result<&dyn Storage> {
         self.of_set(table, table.set_of(key))
     }
 
@@ -64,9 +102,10 @@ impl ShardedStorage {
             return open(sets.start);
         }
         let mut heads = BinaryHeap::with_capacity(sets.len());
-        for set in sets {
+        // All are opened before the first is read, so that remote shards answer side by side.
+        for source in sets.map(open).collect::<Result<Vec<_>>>()? {
             let (key, bytes, version) = (Vec::new(), Vec::new(), Timestamp::MIN);
-            let mut head = Box::new(Head { source: open(set)?, is_backward, key, bytes, version });
+            let mut head = Box::new(Head { source, is_backward, key, bytes, version });
             if head.advance()? {
                 heads.push(head);
             }
@@ -100,7 +139,7 @@ impl Storage for ShardedStorage {
     fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
         let mut keys = Vec::new();
         for set in table.sets() {
-            keys.extend(self.sets.get(&set)?.written(table)?);
+            keys.extend(self.sets.get(&set)?.rows().written(table)?);
         }
         keys.sort_unstable();
         Some(keys)
@@ -113,7 +152,7 @@ impl Storage for ShardedStorage {
     fn is_own(&self, version: Timestamp) -> bool {
         // Another group's intents may have the same timestamp. That costs one needless check of a
         // deferred constraint.
-        self.sets.values().any(|storage| storage.is_own(version))
+        self.sets.values().any(|storage| storage.rows().is_own(version))
     }
 
     fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {

@@ -3,11 +3,13 @@
 //! Leaders' effects go first. A step's requests to replication run before the next step of any
 //! leader, so the state that the step has read is still current.
 
+mod announcements;
 mod shards;
 
 use phantom_base::{GroupId, Nanos, NodeId};
 use phantom_raft::{BarrierOutcome, Done, Event};
 
+pub use self::announcements::Announcements;
 use super::adapters::refusal;
 use super::{NodeCore, Purpose};
 use crate::control;
@@ -113,6 +115,9 @@ impl NodeCore {
             Owner::Control(token) => self.control_news(token, news),
             Owner::Span(job, group) => self.spans.answered(job, group, news),
             Owner::Commit(number, group) => self.commits.reply(number, group, news, now),
+            Owner::Remote(run, request) => {
+                self.remote_reads.answered((run, request), news, &self.runtime)
+            }
         }
     }
 
@@ -142,6 +147,7 @@ impl NodeCore {
                 return;
             }
         };
+        self.announcements.look_now();
         self.leaders.step(&mut self.replication, group, input);
     }
 
@@ -204,6 +210,10 @@ impl NodeCore {
             self.disconnected(from);
         } else if let Some(round) = envelope::decode_round(whole) {
             self.on_clock_round(from, section, round);
+        } else if let Some(announcement) = whole.strip_prefix(&[envelope::ANNOUNCEMENT]) {
+            if self.on_announcement(from, announcement).is_err() {
+                self.disconnected(from);
+            }
         } else if section == Section::Requests {
             if let Ok(message) = wire::decode_to_leader(whole) {
                 self.on_peer(from, message);

@@ -28,13 +28,14 @@ impl NodeCore {
         self.spans.poll(&mut self.replication, now);
         let context = gateway::Context { leaders: &self.replication, now };
         self.commits.poll(&mut self.gateway, context);
+        self.remote_reads.poll(&mut self.gateway, context);
     }
 
     /// Sends a clock round that is due, and passes events on to the control plane.
     pub(in crate::core) fn report_shard_work(&mut self, now: Nanos) {
+        self.announce(now);
         if let Some(round) = self.spans.round_to_send(now) {
-            let members = self.replication.formation().members.iter().map(|member| member.node);
-            for peer in members.filter(|it| self.replication.is_connected(*it)) {
+            for peer in self.linked_peers() {
                 self.parts.push(peer, Section::Requests, None, &envelope::encode_round(round));
             }
         }
@@ -51,8 +52,7 @@ impl NodeCore {
         if replication.has_shards() {
             self.pending.events.push(minicbor::to_vec(["long_lock_wait"]).expect(WRITES));
         }
-        let members = replication.formation().members.iter().map(|member| member.node);
-        self.pending.silent.extend(members.filter(|peer| {
+        self.pending.silent.extend(replication.nodes().filter(|peer| {
             replication.is_connected(*peer)
                 && !replication.hears(*peer, GATEWAY_SILENCE_NS)
                 && self.leaders.has_transaction_of(*peer)

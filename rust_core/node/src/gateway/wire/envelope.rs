@@ -6,9 +6,10 @@
 //! ```text
 //! envelope     FF | stamp u64, big endian | message
 //! clock round  FE | round u64, big endian         a request, or the reply to it
+//! announcement FD | CBOR                          see `core::carry::announcements`
 //! ```
 //!
-//! No CBOR array begins with either byte.
+//! No CBOR array begins with any of these bytes.
 
 use phantom_base::Timestamp;
 
@@ -16,6 +17,8 @@ use phantom_base::Timestamp;
 pub const HEAD_BYTES: usize = 9;
 const ENVELOPE: u8 = 0xFF;
 const CLOCK_ROUND: u8 = 0xFE;
+/// The first byte of an announcement.
+pub const ANNOUNCEMENT: u8 = 0xFD;
 
 /// Appends the head of an envelope, if there is a stamp.
 pub fn begin(stamp: Option<Timestamp>, bytes: &mut Vec<u8>) {

@@ -8,10 +8,15 @@
 //!          [4, txn, 0 status | 1 commit | 2 abort, timestamp]                       resolve
 //!          [5]                                                                      waits
 //!          [6, txn, request]                                                        break a deadlock
+//!          [7, at, [range..], [range..], [table..]]                                 fence that checks tables
+//!          [8, at, snapshot, [intent..], range, 0 rows | 1 back | 2 size | 3 split, amount]  read
 //! reply    [0, index, [[key, mode]..]]                                              fenced
 //!          [1, [values..]]                                                          values
 //!          [2, 0 prepared | 1 committed | 2 never, timestamp]                       part
 //!          [3, [[group, request, txn, pid, wants a table, [pid..]]..]]              waits
+//!          [4, [[key, row, version]..], has more, [hidden..]]                       page
+//!          [5, bytes]                                                               size
+//!          [6, [key..]]                                                             split
 //! range    [start, end]                          write   [key, row | null, version seen, mode]
 //! table    [oid, version]                        lock    [key, version | null, mode, when taken]
 //! values   [sequence, next, increment, left, is called, error | null]
@@ -33,8 +38,8 @@ use crate::cbor::{
     write_maybe,
 };
 use crate::leader::work::{
-    Apply, Fence, KeyRange, LockWait, PartState, Prepare, Resolution, RowLock, ShardReply,
-    ShardWork, Then,
+    Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
+    RowPage, ShardRead, ShardReply, ShardWork, Then,
 };
 
 const WHEN_TAKEN: [WhenTaken; 3] = [WhenTaken::Wait, WhenTaken::Skip, WhenTaken::Fail];
@@ -42,9 +47,20 @@ const WHEN_TAKEN: [WhenTaken; 3] = [WhenTaken::Wait, WhenTaken::Skip, WhenTaken:
 pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
     match work {
         ShardWork::Fence(fence) => {
-            out.array(4)?.u8(0)?.u64(fence.at.0)?;
-            write_list(&fence.reads, out, write_range)?;
-            write_list(&fence.skips, out, write_range)
+            let (fields, tag) = if fence.tables.is_empty() { (4, 0) } else { (5, 7) };
+            write_list(&fence.reads, out.array(fields)?.u8(tag)?.u64(fence.at.0)?, write_range)?;
+            write_list(&fence.skips, out, write_range)?;
+            if fence.tables.is_empty() { Ok(()) } else { write_tables(&fence.tables, out) }
+        }
+        ShardWork::Read(read) => {
+            out.array(7)?.u8(8)?.u64(read.at.0)?.u64(read.snapshot.0)?.encode(&*read.intents)?;
+            write_range(&read.range, out)?;
+            let (kind, amount) = match read.kind {
+                ReadKind::Rows { is_backward, bytes } => (u8::from(is_backward), bytes),
+                ReadKind::Size => (2, 0),
+                ReadKind::Split(pieces) => (3, pieces),
+            };
+            out.u8(kind)?.u32(amount).map(drop)
         }
         ShardWork::Apply(apply, waits) => write_apply(apply, out.array(8)?.u8(1)?.bool(*waits)?),
         ShardWork::Draw(calls, unused) => {
@@ -74,10 +90,23 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
 pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
     let fields = counted(input)?;
     Ok(match (input.u8()?, fields) {
-        (0, 4) => ShardWork::Fence(Box::new(Fence {
+        (0, 4) | (7, 5) => ShardWork::Fence(Box::new(Fence {
             at: Timestamp(input.u64()?),
             reads: list(input, read_range)?,
             skips: list(input, read_range)?,
+            tables: if fields == 5 { read_tables(input)? } else { Vec::new() },
+        })),
+        (8, 7) => ShardWork::Read(Box::new(ShardRead {
+            at: Timestamp(input.u64()?),
+            snapshot: Timestamp(input.u64()?),
+            intents: input.decode::<Vec<u64>>()?.into(),
+            range: read_range(input)?,
+            kind: match (input.u8()?, input.u32()?) {
+                (kind @ (0 | 1), bytes) => ReadKind::Rows { is_backward: kind == 1, bytes },
+                (2, _) => ReadKind::Size,
+                (3, pieces) => ReadKind::Split(pieces),
+                (kind, _) => return Err(Wrong::message(format!("read of kind {kind}"))),
+            },
         })),
         (1, 8) => {
             let waits = input.bool()?;
@@ -122,6 +151,16 @@ pub fn write_reply(reply: &ShardReply, out: &mut Out<'_>) -> Written {
             out.array(3)?.u8(2)?.u8(kind)?.u64(at.0).map(drop)
         }
         ShardReply::Waits(waits) => write_waits(waits, out.array(2)?.u8(3)?),
+        ShardReply::Page(page) => {
+            write_list(&page.rows, out.array(4)?.u8(4)?, |row, out| {
+                out.array(3)?.bytes(&row.key)?.bytes(&row.bytes)?.u64(row.version.0).map(drop)
+            })?;
+            out.bool(page.has_more)?.encode(&page.hidden).map(drop)
+        }
+        ShardReply::Size(bytes) => out.array(2)?.u8(5)?.u64(*bytes).map(drop),
+        ShardReply::Split(keys) => {
+            write_list(keys, out.array(2)?.u8(6)?, |key, out| out.bytes(key).map(drop))
+        }
     }
 }
 
@@ -161,6 +200,17 @@ pub fn read_reply(input: &mut Decoder<'_>) -> Read<ShardReply> {
                 blockers: input.decode()?,
             })
         })?),
+        (4, 4) => ShardReply::Page(Box::new(RowPage {
+            rows: list(input, |input| {
+                expect_fields(input, 3)?;
+                let (key, bytes) = (input.bytes()?.to_vec(), input.bytes()?.to_vec());
+                Ok(PageRow { key, bytes, version: Timestamp(input.u64()?) })
+            })?,
+            has_more: input.bool()?,
+            hidden: input.decode()?,
+        })),
+        (5, 2) => ShardReply::Size(input.u64()?),
+        (6, 2) => ShardReply::Split(list(input, |input| input.bytes().map(<[u8]>::to_vec))?),
         (tag, _) => return Err(Wrong::message(format!("shard reply {tag} of {fields} fields"))),
     })
 }

@@ -3,10 +3,12 @@
 //! ```text
 //! prepared  the parts that have voted and are not resolved     vote   Prepare, Resolve, Status, Forget
 //! apply     locks and compares rows computed at a gateway      waits  lock waits, for deadlock detection
+//! read      pages for nodes without a replica
 //! ```
 
 mod apply;
 mod prepared;
+mod read;
 mod vote;
 mod waits;
 
@@ -14,6 +16,7 @@ use phantom_base::{Nanos, Set, Timestamp};
 use phantom_mvcc::Reads;
 
 pub use self::prepared::PreparedParts;
+pub use self::read::OpenRead;
 pub use self::vote::lost_registration;
 use super::active::{Job, Stage};
 use super::work::{Fence, Reply, ShardReply, ShardWork};
@@ -46,6 +49,17 @@ impl Shards {
     }
 }
 
+impl ShardWork {
+    /// The timestamp that a fence or a read must make safe.
+    pub(super) fn read_ts(&self) -> Option<Timestamp> {
+        match self {
+            Self::Fence(fence) => Some(fence.at),
+            Self::Read(read) => Some(read.at),
+            _ => None,
+        }
+    }
+}
+
 impl Fence {
     /// One span over all of its tables.
     pub(super) fn span(&self) -> Reads {
@@ -64,10 +78,10 @@ impl GroupLeader {
         };
         match work {
             // The barrier's stamp then lies above the fence, and so do the commits of later leaders.
-            ShardWork::Fence(fence) if context.replica.observe(fence.at) => {
+            _ if work.read_ts().is_some_and(|at| context.replica.observe(at)) => {
                 self.ask_barrier(context, request, Stage::Barrier);
             }
-            ShardWork::Fence(_) => self.send_away(context, request),
+            ShardWork::Fence(_) | ShardWork::Read(_) => self.send_away(context, request),
             ShardWork::Apply(..) => self.latch(context, request),
             ShardWork::Draw(..) => self.draw_values(context, request),
             &ShardWork::Resolve(txn, how) => self.resolve(context, request, txn, how),
@@ -80,11 +94,16 @@ impl GroupLeader {
         }
     }
 
-    /// Answers a fence that nothing in flight lies below any more.
+    /// Answers a fence, or serves a read, that nothing in flight lies below any more.
     pub(super) fn fenced(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = self.get(request);
-        let Job::Shard(ShardWork::Fence(fence)) = &active.job else {
-            unreachable!("no other shard work reads")
+        let fence = match &active.job {
+            Job::Shard(ShardWork::Fence(fence)) => fence,
+            Job::Shard(ShardWork::Read(read)) => {
+                let read = (**read).clone();
+                return self.serve_read(context, request, read);
+            }
+            _ => unreachable!("no other shard work reads"),
         };
         let (owner, Fence { reads, skips, .. }) = (active.scope.owner, Fence::clone(fence));
         for (start, end) in reads {

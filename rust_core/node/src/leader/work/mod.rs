@@ -19,8 +19,8 @@ use phantom_types::{Datum, EvalContext};
 
 pub use self::replies::{Kept, Reply, Rows, SystemRows};
 pub use self::shards::{
-    Apply, Fence, KeyRange, LockWait, PartState, Prepare, Resolution, RowLock, ShardReply,
-    ShardWork, Then, Verdict,
+    Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
+    RowPage, ShardRead, ShardReply, ShardWork, Then, Verdict,
 };
 use crate::replication::entry::{BoundTable, TxnId};
 

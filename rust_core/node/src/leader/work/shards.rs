@@ -30,6 +30,8 @@ pub enum ShardWork {
     Waits,
     /// Fails a waiting request of a transaction with `40P01`.
     BreakDeadlock(TxnId, u64),
+    /// Reads for a node that has no replica.
+    Read(Box<ShardRead>),
 }
 
 /// See `ShardWork::Fence`.
@@ -41,6 +43,68 @@ pub struct Fence {
     pub reads: Vec<KeyRange>,
     /// The tables in which it skips locked rows.
     pub skips: Vec<KeyRange>,
+    /// Tables whose versions the leader checks, for a gateway that may have no replica.
+    pub tables: Vec<BoundTable>,
+}
+
+/// See `ShardWork::Read`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardRead {
+    /// The timestamp to read at.
+    pub at: Timestamp,
+    /// The statement's snapshot, at or below `at`.
+    pub snapshot: Timestamp,
+    /// The sorted timestamps of the transaction's own intents.
+    pub intents: Arc<[u64]>,
+    /// The keys to read.
+    pub range: KeyRange,
+    /// What to return.
+    pub kind: ReadKind,
+}
+
+/// What a `ShardRead` returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadKind {
+    /// The first or last rows.
+    Rows {
+        /// Whether the last row comes first.
+        is_backward: bool,
+        /// The page ends with the row that reaches this size.
+        bytes: u32,
+    },
+    /// An estimate of the stored bytes.
+    Size,
+    /// Keys that split the range into at most this many pieces of about equal size.
+    Split(u32),
+}
+
+/// Rows that a `ShardRead` returns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowPage {
+    /// In the order of the scan.
+    pub rows: Vec<PageRow>,
+    /// Whether the range may have rows beyond the last one.
+    pub has_more: bool,
+    /// The timestamps of intents that the statement's snapshot does not see.
+    pub hidden: Vec<u64>,
+}
+
+/// A row of a page.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PageRow {
+    /// Its whole key.
+    pub key: Vec<u8>,
+    /// Its bytes.
+    pub bytes: Vec<u8>,
+    /// Its commit timestamp.
+    pub version: Timestamp,
+}
+
+impl PageRow {
+    /// The memory that it takes.
+    pub fn size_bytes(&self) -> usize {
+        size_of::<Self>() + self.key.len() + self.bytes.len()
+    }
 }
 
 /// One group's share of a statement's writes and locks.
@@ -160,6 +224,12 @@ pub enum ShardReply {
     Part(PartState),
     /// The waiting requests.
     Waits(Vec<LockWait>),
+    /// Rows of a range.
+    Page(Box<RowPage>),
+    /// The bytes of a range.
+    Size(u64),
+    /// Whole keys that split a range.
+    Split(Vec<Vec<u8>>),
 }
 
 /// A request that waits for locks of other sessions.

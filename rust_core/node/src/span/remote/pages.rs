@@ -1,0 +1,182 @@
+//! Fetches ranges of one remote shard at one timestamp, and caches the last few.
+//!
+//! A lookup costs a round trip, so after a few of them a request reads ahead. The size of a page doubles while pages
+//! are used again or a scan goes on, and halves otherwise. So lookups in key order, and those in small tables, mostly
+//! hit the cache, and random lookups in a large table move few bytes.
+
+use std::sync::OnceLock;
+
+use phantom_base::sync::{Arc, Mutex};
+use phantom_base::{GroupId, Map, Result, Timestamp};
+use phantom_lsm::Sight;
+use phantom_mvcc::key::RelationId;
+use phantom_types::Share;
+
+use super::{Fetcher, Slot, unexpected_reply};
+use crate::leader::work::{KeyRange, PageRow, ReadKind, RowPage, ShardRead, ShardReply};
+
+/// The least, the first and the greatest size of a page, in bytes.
+const PAGE_BYTES_MIN: u32 = 1 << 10;
+const PAGE_BYTES_FIRST: u32 = 16 << 10;
+const PAGE_BYTES_MAX: u32 = 128 << 10;
+/// The cache of one shard is emptied beyond this many bytes.
+const CACHE_BYTES_MAX: usize = 256 << 10;
+/// This many requests for a relation read no further than they must.
+const EXACT_REQUESTS: u32 = 4;
+
+/// All stored rows of a range of whole keys.
+pub struct Page {
+    pub range: KeyRange,
+    /// In key order.
+    pub rows: Vec<PageRow>,
+    memory: Share,
+}
+
+/// A page that is cached, or has been requested.
+pub enum Wanted {
+    Cached(Arc<Page>),
+    Requested { slot: Slot, range: KeyRange, is_backward: bool },
+}
+
+/// How a relation has been read.
+struct Usage {
+    requests: u32,
+    has_hit: bool,
+    page_bytes: u32,
+}
+
+#[derive(Default)]
+struct Cache {
+    /// By the start of their range.
+    pages: Map<Vec<u8>, Arc<Page>>,
+    bytes: usize,
+    usage: Map<u32, Usage>,
+}
+
+/// The stored rows of a remote shard at one timestamp.
+pub struct Pages {
+    fetcher: Arc<Fetcher>,
+    group: GroupId,
+    at: Timestamp,
+    snapshot: Timestamp,
+    intents: Arc<[u64]>,
+    /// What the snapshot sees, known from the first page on.
+    sight: Arc<OnceLock<Sight>>,
+    cache: Mutex<Cache>,
+}
+
+impl Pages {
+    /// The rows at a snapshot, for a transaction with these intents.
+    pub fn new(fetcher: Arc<Fetcher>, group: GroupId, at: Timestamp, intents: Arc<[u64]>) -> Self {
+        let (sight, cache) = Default::default();
+        Self { fetcher, group, at, snapshot: at, intents, sight, cache }
+    }
+
+    /// The rows of the same shard at a later timestamp.
+    pub(super) fn at(&self, at: Timestamp) -> Self {
+        let (fetcher, intents) = (Arc::clone(&self.fetcher), Arc::clone(&self.intents));
+        let sight = Arc::clone(&self.sight);
+        Self { at, sight, ..Self::new(fetcher, self.group, self.snapshot, intents) }
+    }
+
+    pub(super) fn intents(&self) -> &[u64] {
+        &self.intents
+    }
+
+    /// Whether the snapshot sees a version that a page has shown, at either timestamp.
+    pub(super) fn snapshot_sees(&self, version: Timestamp) -> bool {
+        self.sight.get().is_some_and(|sight| sight.sees(version.0))
+    }
+
+    /// Finds or requests the page at which a scan of `range` begins, or with which it goes on.
+    pub(super) fn want(
+        &self,
+        relation: RelationId,
+        mut range: KeyRange,
+        is_backward: bool,
+        goes_on: bool,
+    ) -> Wanted {
+        let Cache { pages, usage, .. } = &mut *self.cache.lock();
+        let first = || Usage { requests: 0, has_hit: false, page_bytes: PAGE_BYTES_FIRST };
+        let usage = usage.entry(relation.number).or_insert_with(first);
+        let cached = if is_backward {
+            pages.range(..range.1.clone()).next_back().filter(|(_, it)| it.range.1 >= range.1)
+        } else {
+            pages.range(..=range.0.clone()).next_back().filter(|(_, it)| it.range.1 > range.0)
+        };
+        if let Some((_, page)) = cached {
+            usage.has_hit = true;
+            return Wanted::Cached(Arc::clone(page));
+        }
+        usage.requests += 1;
+        let reads_ahead = usage.requests > EXACT_REQUESTS && !is_backward;
+        if std::mem::take(&mut usage.has_hit) || goes_on {
+            usage.page_bytes = PAGE_BYTES_MAX.min(usage.page_bytes * 2);
+        } else if reads_ahead {
+            usage.page_bytes = PAGE_BYTES_MIN.max(usage.page_bytes / 2);
+        }
+        if reads_ahead {
+            range.1 = relation.end().to_vec();
+        }
+        let kind = ReadKind::Rows { is_backward, bytes: usage.page_bytes };
+        Wanted::Requested { slot: self.request(range.clone(), kind), range, is_backward }
+    }
+
+    /// Waits for a page, if it has been requested.
+    pub(super) fn take(&self, wanted: Wanted) -> Result<Arc<Page>> {
+        let (slot, mut range, is_backward) = match wanted {
+            Wanted::Cached(page) => return Ok(page),
+            Wanted::Requested { slot, range, is_backward } => (slot, range, is_backward),
+        };
+        let ShardReply::Page(page) = self.fetcher.wait(&slot)? else {
+            return Err(unexpected_reply());
+        };
+        let RowPage { mut rows, has_more, hidden } = *page;
+        let own = Arc::clone(&self.intents);
+        self.sight.get_or_init(|| Sight { at: self.snapshot.0, hidden: hidden.into(), own });
+
+        match rows.last().filter(|_| has_more) {
+            Some(last) if is_backward => range.0.clone_from(&last.key),
+            Some(last) => range.1 = key_after(&last.key),
+            None => {}
+        }
+        if is_backward {
+            rows.reverse();
+        }
+        let mut memory = self.fetcher.node.memory.share();
+        let own_bytes = size_of::<Page>() + 2 * range.0.len() + range.1.len();
+        memory.resize(own_bytes + rows.iter().map(PageRow::size_bytes).sum::<usize>())?;
+        let page = Arc::new(Page { range, rows, memory });
+        let mut cache = self.cache.lock();
+        if cache.bytes + page.memory.held() > CACHE_BYTES_MAX {
+            cache.pages.clear();
+            cache.bytes = 0;
+        }
+        cache.bytes += page.memory.held();
+        cache.pages.insert(page.range.0.clone(), Arc::clone(&page));
+        Ok(page)
+    }
+
+    /// Sends a request that is not for rows, and waits for its reply.
+    pub(super) fn ask(&self, range: KeyRange, kind: ReadKind) -> Result<ShardReply> {
+        self.fetcher.wait(&self.request(range, kind))
+    }
+
+    fn request(&self, range: KeyRange, kind: ReadKind) -> Slot {
+        let intents = Arc::clone(&self.intents);
+        let read = ShardRead { at: self.at, snapshot: self.snapshot, intents, range, kind };
+        self.fetcher.request(self.group, read)
+    }
+}
+
+impl Page {
+    /// The position of the first row at or after a key.
+    pub fn position(&self, key: &[u8]) -> usize {
+        self.rows.partition_point(|row| *row.key < *key)
+    }
+}
+
+/// The least key that is greater than this one.
+pub(super) fn key_after(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
