@@ -19,6 +19,10 @@ SQL_MEMORY_BYTES_MIN = 16 << 20
 #: By default statements get this fraction (one in N) of the machine's memory, which leaves enough
 #: for the engine and the page cache.
 _SQL_MEMORY_PART = 4
+#: The most nodes of a cluster. Each keeps a link to every other, and a copy of groups 1 and 2.
+NODES_MAX = 32
+#: The most labels of a node.
+LABELS_MAX = 16
 
 
 #: The default threshold of the slow statement log: a delay that users notice.
@@ -105,6 +109,19 @@ class Slots:
 
 
 @dataclass(frozen=True, slots=True)
+class Source:
+    """An entry of `--join` that is searched for addresses, such as `dns:db.example:5433`."""
+
+    #: `dns`, `file` or `lan`.
+    kind: str
+    #: NAME:PORT, a path, or a cluster name.
+    target: str
+
+    def __str__(self) -> str:
+        return f"{self.kind}:{self.target}"
+
+
+@dataclass(frozen=True, slots=True)
 class NodeSettings:
     """The options of `phantomdb start`."""
 
@@ -112,6 +129,7 @@ class NodeSettings:
     name: str
     memory_bytes: int
     sql_memory_bytes: int
+    #: The plain addresses of `--join`.
     join: tuple[Address, ...]
     #: At least one address each; the first is advertised.
     listen_pg: tuple[Address, ...]
@@ -137,6 +155,12 @@ class NodeSettings:
     slow_statement_ms: int = SLOW_STATEMENT_MS_DEFAULT
     network: Network = Network.LAN
     limits: Limits = field(default_factory=Limits)
+    #: The other entries of `--join`.
+    discovery: tuple[Source, ...] = ()
+    #: Names and values for the list of nodes; `None` keeps those that it has.
+    labels: tuple[tuple[str, str], ...] | None = None
+    #: Whether a new node takes the place of the unreachable node with its name.
+    replaces: bool = False
 
     #: The maximum length of a DNS label.
     NAME_MAX: ClassVar[int] = 63

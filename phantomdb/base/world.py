@@ -110,6 +110,18 @@ class Listener(Protocol):
         ...
 
 
+class Multicast(Protocol):
+    """A UDP socket for the beacons' multicast group."""
+
+    async def send(self, datagram: bytes) -> None:
+        """Send a datagram to the group. Raises `OSError`."""
+        ...
+
+    async def receive(self) -> tuple[bytes, str]:
+        """Return the next datagram and its source host. Raises `OSError`."""
+        ...
+
+
 class Network(Protocol):
     """Sockets and name resolution."""
 
@@ -134,6 +146,10 @@ class Network(Protocol):
 
     async def resolve(self, address: Address) -> list[Address]:
         """Return the numeric addresses of a host; raises `OSError` if it has none."""
+        ...
+
+    def multicast(self, host: str, *, listens: bool) -> AbstractContextManager[Multicast]:
+        """Open the beacons' group on the interface that has `host`. Raises `OSError`."""
         ...
 
 

@@ -24,6 +24,8 @@ DECISIONS = 19
 HISTORY = 20
 #: The ranges of sets that are allocated for shards, by their first set.
 SHARD_RANGES = 21
+#: The list of nodes, in one row.
+NODE_LIST = 30
 
 #: The OID counter, and its first value. As in PostgreSQL, users' objects have no lower OID.
 OID_COUNTER = 1

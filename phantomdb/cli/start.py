@@ -9,12 +9,14 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.settings import (
+    LABELS_MAX,
     MEMORY_BYTES_DEFAULT,
     MEMORY_BYTES_MIN,
     SLOW_STATEMENT_MS_DEFAULT,
     SQL_MEMORY_BYTES_MIN,
     Network,
     NodeSettings,
+    Source,
     sql_memory_bytes,
 )
 from phantomdb.base.world import Address
@@ -35,6 +37,7 @@ _UNITS = {
 
 #: The maximum length of a path.
 _TEXT_MAX = 4_096
+_PORT_DIGITS = 5
 #: One day.
 _SLOW_STATEMENT_MS_MAX = 86_400_000
 
@@ -150,6 +153,40 @@ def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tupl
     return tuple(tags.items())
 
 
+def _labels(
+    _ctx: click.Context, _param: click.Parameter, text: str | None
+) -> tuple[tuple[str, str], ...] | None:
+    """Read NAME=VALUE,.."""
+    if text is None:
+        return None
+    pairs = [part.strip().partition("=")[::2] for part in text.split(",") if part]
+    if not all(NodeSettings.is_name(word) for pair in pairs for word in pair):
+        raise click.BadParameter("write NAME=VALUE, with only letters, digits, . _ - in both")
+    if not len(dict(pairs)) == len(pairs) <= LABELS_MAX:
+        raise click.BadParameter(f"a node has at most {LABELS_MAX} labels, with different names")
+    return tuple(pairs)
+
+
+def _join(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[Address | Source, ...]:
+    """Read addresses, and dns:NAME:PORT, file:PATH and lan:CLUSTER."""
+    try:
+        return tuple(_join_entry(part.strip()) for part in text.split(",")) if text else ()
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from error
+
+
+def _join_entry(text: str) -> Address | Source:
+    kind, _, target = text.partition(":")
+    # A host may be called `dns`, `file` or `lan`.
+    if kind not in ("dns", "file", "lan") or (target.isdecimal() and len(target) <= _PORT_DIGITS):
+        return Address.parse(text)
+    if kind == "dns":
+        Address.parse(target)
+    elif not target or (kind == "lan" and not NodeSettings.is_name(target)):
+        raise ValueError(f"{text!r} is neither file:PATH nor lan:CLUSTER")
+    return Source(kind, target)
+
+
 @click.command(
     context_settings={"auto_envvar_prefix": "PHANTOMDB"},
     epilog="Example: phantomdb start --data ./n1 --listen-pg 127.0.0.1:5432",
@@ -195,9 +232,31 @@ def _tags(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[tupl
 )
 @click.option(
     "--join",
-    type=_Addresses(),
-    default=(),
-    help="Peer addresses of all nodes of a new cluster, including this one. The same on each node.",
+    type=_Text(),
+    default="",
+    callback=_join,
+    metavar="HOST:PORT,...",
+    help=(
+        "The peer address of any member, to join its cluster; or dns:NAME:PORT, file:PATH or "
+        "lan:CLUSTER, to look for one. A list that includes this node's own address forms a new "
+        "cluster of up to 32 nodes, and must be the same on each."
+    ),
+)
+@click.option(
+    "--replace",
+    is_flag=True,
+    help=(
+        "Join with an empty data directory in place of the unreachable node that has this --name. "
+        "That node is removed for good."
+    ),
+)
+@click.option(
+    "--labels",
+    type=_Text(),
+    default=None,
+    callback=_labels,
+    metavar="NAME=VALUE,...",
+    help="Labels for the list of nodes, such as zone=a.  [default: keep the recorded ones]",
 )
 @click.option(
     "--network",
@@ -303,7 +362,9 @@ def start(
     memory: int,
     sql_memory: int | None,
     slow_statement_ms: int,
-    join: tuple[Address, ...],
+    join: tuple[Address | Source, ...],
+    replace: bool,
+    labels: tuple[tuple[str, str], ...] | None,
     network: str,
     listen_pg: tuple[Address, ...],
     listen_pg_read: Address | None,
@@ -333,6 +394,8 @@ def start(
         os.fstat(ready_fd)  # If it were closed, a data file could get its number, and the line.
     except OSError as closed:
         raise click.BadParameter("it is not open", param_hint="--ready-fd") from closed
+    if replace and not join:
+        raise click.UsageError("--replace needs --join, to find the cluster")
     world = RealWorld.make()
     shown = name or NodeSettings.name_of(data)
     to_stderr(shown)
@@ -341,7 +404,10 @@ def start(
         name=shown,
         memory_bytes=memory,
         sql_memory_bytes=sql_memory or sql_memory_bytes(RealWorld.memory_bytes()),
-        join=join,
+        join=tuple(entry for entry in join if isinstance(entry, Address)),
+        discovery=tuple(entry for entry in join if isinstance(entry, Source)),
+        labels=labels,
+        replaces=replace,
         listen_pg=listen_pg,
         listen_peer=listen_peer,
         listen_admin=listen_admin,

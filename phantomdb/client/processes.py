@@ -17,6 +17,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -71,7 +72,7 @@ class NodeProcess:
         pg: Address,
         peer: Address,
         admin: Address,
-        join: Sequence[Address],
+        join: Sequence[Address | str],
         clock: Clock,
         command: Sequence[str] = COMMAND,
         memory_bytes: int = MEMORY_BYTES,
@@ -89,7 +90,7 @@ class NodeProcess:
             *("--data", str(directory), "--name", name),
             *("--memory", str(memory_bytes), "--sql-memory", str(sql_memory_bytes)),
             *("--listen-pg", str(pg), "--listen-peer", str(peer), "--listen-admin", str(admin)),
-            *(("--join", ",".join(map(str, join))) if len(join) > 1 else ()),
+            *(("--join", ",".join(map(str, join))) if list(join) not in ([], [peer]) else ()),
         ]
         self._process: subprocess.Popen[bytes] | None = None
         self._killer: subprocess.Popen[bytes] | None = None
@@ -232,7 +233,7 @@ class NodeProcess:
 
 
 class Cluster:
-    """A context manager for nodes that share one `--join` list. Leaving it stops them all."""
+    """A context manager for the nodes of one cluster. Leaving it stops them all."""
 
     def __init__(
         self,
@@ -249,19 +250,23 @@ class Cluster:
         ports = free_ports(3 * nodes, random)
         addresses = [Address("127.0.0.1", port) for port in ports]
         self._clock = clock
+        self._random = random
+        self._new_node = partial(
+            NodeProcess,
+            clock=clock,
+            command=command,
+            memory_bytes=memory_bytes,
+            sql_memory_bytes=sql_memory_bytes,
+        )
         self.directory = directory
         self.nodes = tuple(
-            NodeProcess(
+            self._new_node(
                 f"n{at + 1}",
                 directory / f"n{at + 1}",
                 pg=addresses[3 * at],
                 peer=addresses[3 * at + 1],
                 admin=addresses[3 * at + 2],
                 join=addresses[1::3],
-                clock=clock,
-                command=command,
-                memory_bytes=memory_bytes,
-                sql_memory_bytes=sql_memory_bytes,
             )
             for at in range(nodes)
         )
@@ -288,9 +293,33 @@ class Cluster:
         """End all nodes."""
         self.end()
 
+    def add(
+        self, *options: str, name: str = "", join: str | None = None, wait: bool = True
+    ) -> NodeProcess:
+        """Start one more node with an empty directory, and wait until it serves if `wait`.
+
+        `options` are for this run. `join` is the text of `--join`, by default the address of a
+        running node. Raises `NodeFailed`.
+        """
+        if join is None:
+            join = str(next(node.peer for node in self.nodes if node.is_running))
+        # A stopped node keeps its ports, though they look free.
+        taken = {it.port for node in self.nodes for it in (node.pg, node.peer, node.admin)}
+        ports = [port for port in free_ports(3 + len(taken), self._random) if port not in taken]
+        pg, peer, admin = (Address("127.0.0.1", port) for port in ports[:3])
+        folder = f"n{len(self.nodes) + 1}"
+        node = self._new_node(
+            name or folder, self.directory / folder, pg=pg, peer=peer, admin=admin, join=[join]
+        )
+        self.nodes += (node,)
+        node.start(*options)
+        if wait:
+            node.wait_ready()
+        return node
+
     def node(self, name: str) -> NodeProcess:
-        """Return the node of that name."""
-        return next(node for node in self.nodes if node.name == name)
+        """Return the node of that name; the newest, if one has replaced another."""
+        return next(node for node in reversed(self.nodes) if node.name == name)
 
     def watch(self, seconds: float) -> None:
         """Wait for `seconds`.

@@ -54,6 +54,9 @@ class Member:
     read_port: int = 0
     version: str = ""
     tags: dict[str, object] = field(default_factory=dict)
+    labels: dict[str, str] = field(default_factory=dict)
+    #: Its state in the list of nodes: `joining`, `up` or `draining`.
+    membership: str = "up"
 
     @property
     def admin(self) -> Address:
@@ -217,6 +220,8 @@ def _view(body: bytes) -> ClusterView:
             read_port=int(m.get("read_port", 0)),
             version=str(m.get("version", "")),
             tags=dict(m.get("tags", {})),
+            labels=dict(m.get("labels", {})),
+            membership=str(m.get("membership", "up")),
         )
         for m in answer["members"]
     )

@@ -8,9 +8,11 @@ import logging
 from phantomdb.cluster.availability.roster import Roster
 from phantomdb.cluster.availability.switchover import Switcher
 from phantomdb.cluster.disks import Disks
+from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.reports import Reports
 from phantomdb.core.events import ControlReceived
 from phantomdb.wire import messages
+from phantomdb.wire.membership import NodeListUpdate
 from phantomdb.wire.messages import DiskReport, GroupReport, HandOver, MalformedMessage, NodeReport
 
 logger = logging.getLogger(__name__)
@@ -19,7 +21,15 @@ logger = logging.getLogger(__name__)
 class Control:
     """Passes each control message to its handler."""
 
-    def __init__(self, reports: Reports, disks: Disks, roster: Roster, switcher: Switcher) -> None:
+    def __init__(
+        self,
+        reports: Reports,
+        disks: Disks,
+        roster: Roster,
+        switcher: Switcher,
+        membership: Membership,
+    ) -> None:
+        self._membership = membership
         self._roster = roster
         self._switcher = switcher
         self._reports = reports
@@ -43,5 +53,7 @@ class Control:
                 self._switcher.heard(wish)
             case DiskReport() as report:
                 self._disks.heard(peer, report)
+            case NodeListUpdate() as update:
+                self._membership.on_update(update)
             case _:
                 pass  # Formation and handshake messages belong on a new connection.

@@ -5,7 +5,7 @@
    `Form`, whose hash is the cluster's ID. A node accepts only one `Form` in its life, and makes it
    durable before responding.
 3. If a node responds with a `Form`, the cluster already exists. The probing node accepts it if it
-   lists that node's UUID, and is refused otherwise: a wiped disk is a new node.
+   lists that node's UUID. Otherwise it has to join: a wiped disk is a new node.
 4. Otherwise the node waits, and logs the missing addresses.
 
 One list cannot form two clusters, because each needs a majority and a node accepts only one.
@@ -13,16 +13,26 @@ One list cannot form two clusters, because each needs a majority and a node acce
 
 import hashlib
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+import math
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 import trio
 
 from phantomdb.base.errors import PhantomError, UsageError
+from phantomdb.base.settings import NODES_MAX
 from phantomdb.base.world import Address, Random
 from phantomdb.core import HandshakeFailed
 from phantomdb.wire import messages
-from phantomdb.wire.messages import Candidate, Form, Formed, MalformedMessage, Message, Probe
+from phantomdb.wire.messages import (
+    Candidate,
+    Form,
+    Formed,
+    MalformedMessage,
+    Message,
+    Probe,
+    Refusal,
+)
 
 logger = logging.getLogger(__name__)
 
@@ -32,8 +42,8 @@ ASK_S = 2.0
 ROUND_S = 0.25
 #: The interval between log lines about missing nodes.
 SAY_S = 5.0
-#: Sizes of a cluster that the launcher forms.
-SIZES = (1, 3)
+#: The sizes that older releases form. They allow equal names, so this one does too.
+_OLDER_SIZES = (1, 3)
 
 #: Sends a message and returns the response. Raises `OSError` or `MalformedMessage`.
 Ask = Callable[[Address, Message], Awaitable[Message]]
@@ -54,21 +64,13 @@ class Self:
     admin: Address
 
 
-def check_list(join: Sequence[Address], own: Address) -> tuple[Address, ...]:
+def check_list(join: Sequence[Address]) -> tuple[Address, ...]:
     """Return the `--join` list sorted. Raises `UsageError` if it is invalid."""
     members = tuple(sorted(set(join)))
     if len(members) != len(join):
         raise UsageError("--join names an address twice", hint="Name each node once.")
-    if len(members) not in SIZES:
-        raise UsageError(
-            f"--join names {len(members)} nodes; a cluster has 1 or 3",
-            hint="Give the same three peer addresses to each of three nodes.",
-        )
-    if own not in members:
-        raise UsageError(
-            f"--join does not name this node, {own}",
-            hint="List the --listen-peer addresses of all nodes, this one among them.",
-        )
+    if len(members) > NODES_MAX:
+        raise UsageError(f"--join names {len(members)} nodes; a cluster has at most {NODES_MAX}")
     return members
 
 
@@ -90,6 +92,35 @@ def answer_as_member(form: Form, message: Message) -> Message:
     if isinstance(message, Form):
         return Formed(cluster_of(message).to_bytes(8, "big"), message == form)
     raise MalformedMessage(f"{type(message).__name__} is not a formation message")
+
+
+async def try_asking(
+    ask: Ask, address: Address, message: Message, *, timeout_s: float = ASK_S
+) -> Message | str:
+    """Return a node's response, or why there is none."""
+    try:
+        with trio.fail_after(timeout_s):
+            return await ask(address, message)
+    except HandshakeFailed as error:
+        return f"no handshake: {error}"
+    except (OSError, trio.TooSlowError):
+        return "does not answer"
+    except MalformedMessage as error:
+        return f"does not speak this protocol ({error})"
+
+
+class Waiting:
+    """Logs what a node is waiting for, at once and then every few seconds."""
+
+    def __init__(self) -> None:
+        self._said_at = -math.inf
+
+    def say(self, missing: Mapping[str, str]) -> None:
+        """Log each missing thing with its reason, if that is due."""
+        if trio.current_time() - self._said_at >= SAY_S:
+            self._said_at = trio.current_time()
+            for what, why in missing.items():
+                logger.info("waiting for %s: %s", what, why)
 
 
 class Formation:
@@ -161,17 +192,13 @@ class Formation:
 
     async def run(self) -> None:
         """Return once this node is formed."""
-        said = -SAY_S
+        waiting = Waiting()
         while self._form is None:
             answers = await self._ask_all()
             await self._decide(answers)
             if self._form is not None:
                 return
-            now = trio.current_time()
-            if now - said >= SAY_S:
-                said = now
-                for address, why in self.missing.items():
-                    logger.info("waiting for %s: %s", address, why)
+            waiting.say(self.missing)
             with trio.move_on_after(ROUND_S):
                 await self._formed.wait()
 
@@ -190,16 +217,11 @@ class Formation:
             answers[address] = answer
 
     async def _exchange(self, address: Address, message: Message) -> Message | None:
-        try:
-            with trio.fail_after(ASK_S):
-                return await self._ask(address, message)
-        except HandshakeFailed as error:
-            self._heard[address] = f"no handshake: {error}"
-        except (OSError, trio.TooSlowError):
-            self._heard[address] = "does not answer"
-        except MalformedMessage as error:
-            self._heard[address] = f"does not speak this protocol ({error})"
-        return None
+        answer = await try_asking(self._ask, address, message)
+        if isinstance(answer, str):
+            self._heard[address] = answer
+            return None
+        return answer
 
     async def _decide(self, answers: dict[Address, Message]) -> None:
         if self._form is not None:
@@ -209,11 +231,12 @@ class Formation:
             if isinstance(answer, Form):
                 if not self._take(answer):
                     raise NotAMember(
-                        f"cluster {cluster_of(answer):016x} was formed without this node",
-                        hint="A wiped directory is a new node; nodes cannot be added yet.",
+                        f"cluster {cluster_of(answer):016x} was formed without this node"
                     )
                 return
-            if not isinstance(answer, Candidate):
+            if isinstance(answer, Refusal):
+                self._heard[address] = answer.detail
+            elif not isinstance(answer, Candidate):
                 self._heard[address] = f"answers with {type(answer).__name__}"
             elif answer.list_hash != self._hash:
                 self._heard[address] = "was given another --join list"
@@ -228,7 +251,12 @@ class Formation:
                 "two addresses of --join are one node, or two nodes share a directory",
                 hint="Give each node a directory and an address of its own.",
             )
-        if self._own.peer == min(self._members):
+        names = [candidate.name for candidate in candidates.values()]
+        if len(set(names)) < len(names) and len(names) not in _OLDER_SIZES:
+            for address, candidate in candidates.items():
+                if names.count(candidate.name) > 1:
+                    self._heard[address] = f"is not the only {candidate.name}; set --name"
+        elif self._own.peer == min(self._members):
             await self._lead(candidates)
 
     async def _lead(self, candidates: dict[Address, Candidate]) -> None:

@@ -8,10 +8,16 @@ link wins. A failed link is redialled after 0.1 to 3 s, one attempt at a time.
 
 A data directory that was copied and started twice could vote twice. So each node remembers every
 peer's newest incarnation, and refuses an older one or a second process with the same one (TAKEN).
-The refused process exits.
+It also refuses a newer one for as long as the linked process keeps sending. The refused process
+exits.
+
+Two nodes that disagree on who is a member exchange their lists of nodes. That is how a node that
+was away learns of joiners, or of its own removal.
 """
 
 import logging
+import math
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -21,9 +27,11 @@ from phantomdb.base.errors import IdentityTaken
 from phantomdb.base.settings import Limits
 from phantomdb.base.world import Address, Random
 from phantomdb.cluster.dialling import Dialler
+from phantomdb.cluster.membership import Membership
 from phantomdb.core import FEATURES, Node, Reactor, Stream
 from phantomdb.core.events import LinkDown, LinkUp
 from phantomdb.wire import messages
+from phantomdb.wire.membership import NodeListUpdate
 from phantomdb.wire.messages import Hello, MalformedMessage, Message, Refusal
 
 logger = logging.getLogger(__name__)
@@ -35,6 +43,10 @@ NAME_BYTES = 16
 _RETRY_FIRST_S = 0.1
 _RETRY_MAX_S = 3.0
 _HIGHER_DIALS_AFTER_S = 1.0
+#: A linked process that has sent no control message for this long may have been restarted.
+_SILENT_S = 2.0
+#: A message this long after a rival's first `Hello` was sent while both processes ran.
+_OVERLAP_S = 1.0
 
 
 class LinkRefused(Exception):
@@ -47,8 +59,10 @@ class _Peer:
 
     #: The address from the peer's last `Hello`.
     told: Address | None = None
-    #: The feature bits from the peer's last `Hello`.
-    features: int = 0
+    #: When its last control message arrived.
+    heard_at: float = -math.inf
+    #: The `life` of another process that claims to be this peer, and when it first did.
+    rival: tuple[bytes, float] = (b"", 0.0)
     #: The ID of the link that is up.
     up: bytes | None = None
     #: Set, and replaced, whenever a link of this peer has come or gone.
@@ -95,7 +109,9 @@ class Links:
         software: str,
         *,
         where: Where,
+        membership: Membership,
     ) -> None:
+        self._membership = membership
         self._node = node
         self._reactor = reactor
         self._dialler = dialler
@@ -103,7 +119,7 @@ class Links:
         self._limits = limits
         self._software = software
         self._where = where
-        self._peers = {peer: _Peer() for peer in node.members if peer != node.id}
+        self._peers: defaultdict[int, _Peer] = defaultdict(_Peer)
         self._arriving: dict[bytes, _Arriving] = {}
         #: A random value that distinguishes this process from any other with the same directory.
         self._life = random.randbytes(16)
@@ -118,7 +134,7 @@ class Links:
 
     def reading(self, feature: int) -> frozenset[int]:
         """Return the connected peers that support a feature."""
-        return frozenset(it for it in self.connected if self._peers[it].features & feature)
+        return frozenset(it for it in self.connected if self._node.announced[it] & feature)
 
     async def finish(self) -> None:
         """Flush and half-close all links, and wait until the peers have closed them.
@@ -127,7 +143,7 @@ class Links:
         """
         self._is_finishing = True
         self._reactor.finish_links()
-        for peer in self._peers.values():
+        for peer in list(self._peers.values()):
             while peer.up is not None:
                 await peer.changed.wait()
 
@@ -138,6 +154,11 @@ class Links:
         self._arriving.pop(event.link, None)
         logger.info("peer %d is up", event.peer)
         self._peers[event.peer].change(event.link)
+        self._membership.send_list(event.peer)
+
+    def heard(self, peer: int) -> None:
+        """Record that a peer's control plane has sent a message."""
+        self._peers[peer].heard_at = trio.current_time()
 
     def went(self, event: LinkDown) -> None:
         """Record that a link is down, or failed during its handshake."""
@@ -182,7 +203,7 @@ class Links:
         if hello.address:
             self._peers[hello.node].told = Address.parse(hello.address)
         self._arriving[hello.link] = link
-        self._peers[hello.node].features = hello.features
+        self._node.announced[hello.node] = hello.features
         link.streams.add(hello.stream)
         if len(link.streams) == len(STREAMS):
             self._lives[hello.node] = (link.incarnation, link.life)
@@ -193,6 +214,24 @@ class Links:
         return True
 
     # Dialling.
+
+    async def run(self) -> None:
+        """Keep a link to every other node of the list until cancelled. Raises as `keep` does."""
+        kept: dict[int, trio.CancelScope] = {}
+
+        async def keep_in(scope: trio.CancelScope, number: int) -> None:
+            with scope:
+                await self.keep(number)
+
+        async with trio.open_nursery() as nursery:
+            while True:
+                nodes = self._membership.nodes
+                for number in sorted(nodes.live.keys() - kept.keys() - {self._node.id}):
+                    kept[number] = trio.CancelScope()
+                    nursery.start_soon(keep_in, kept[number], number)
+                for number in sorted(kept.keys() - nodes.live.keys()):
+                    kept.pop(number).cancel()
+                await self._membership.changed(nodes.version)
 
     async def keep(self, number: int) -> None:
         """Keep a link to a peer up until this node finishes.
@@ -226,14 +265,17 @@ class Links:
         A node that has moved announces its address when it dials. If all nodes have moved, only the
         `--join` list has the new addresses.
         """
-        at_formation = {n: Address.parse(text) for n, (_, text) in self._node.members.items()}
-        newest = [self._peers[number].told, self._where.in_rows(number), at_formation[number]]
-        others = {self._where.own, *(at_formation[n] for n in at_formation if n != number)}
+        entries = {it.id: Address.parse(it.address) for it in self._membership.nodes.entries}
+        newest = [self._peers[number].told, self._where.in_rows(number), entries.get(number)]
+        others = {self._where.own, *(entries[n] for n in entries if n != number)}
         others |= {
             peer.told for n, peer in self._peers.items() if n != number and peer.told is not None
         }
         listed = [address for address in self._where.join if address not in others]
-        return list(dict.fromkeys([*(it for it in newest if it is not None), *listed]))
+        # A later node may have been given the address of one that is down.
+        in_use = {self._where.own, *(self._peers[n].told for n in self.connected if n != number)}
+        known = [it for it in newest if it is not None and it not in in_use]
+        return list(dict.fromkeys([*known, *listed]))
 
     async def _dial(self, number: int, peer: _Peer, address: Address) -> None:
         """Dial all streams of one link, and return once it is up or another is."""
@@ -245,6 +287,8 @@ class Links:
                     answered = await self._dialler.dial(address, self._hello(name, stream))
                     taken.append(answered.connection)
                     answer = messages.decode(answered.message)
+                    if isinstance(answer, Refusal) and self._may_know_other_nodes(answer):
+                        await self._exchange_lists(address)
                     said = self._checked(answer, number, answered.certified)
                     # The peer supplies its identity, but the dialler names the link.
                     hello = replace(said, link=name, stream=stream)
@@ -256,6 +300,16 @@ class Links:
             if peer.up != name:
                 for connection in taken:
                     self._reactor.close(connection)
+
+    def _may_know_other_nodes(self, refusal: Refusal) -> bool:
+        """Whether a refusal may come from a node with another version of the list of nodes."""
+        has_changed = self._membership.nodes.version > 0
+        return refusal.code == "REMOVED" or (refusal.code == "NOT_MEMBER" and has_changed)
+
+    async def _exchange_lists(self, address: Address) -> None:
+        answer = await self._dialler.ask(address, self._membership.message())
+        if isinstance(answer, NodeListUpdate):
+            self._membership.on_update(answer)
 
     def _hello(self, link: bytes, stream: int) -> Hello:
         node = self._node
@@ -303,14 +357,30 @@ class Links:
         if low > high:
             spoken = f"{messages.PROTOCOL_MIN} to {messages.PROTOCOL_MAX}"
             return Refusal("WRONG_VERSION", f"this node speaks protocol {spoken}")
-        if hello.node not in self._peers:
+        if (nodes := self._membership.nodes).is_removed(hello.node):
+            return Refusal("REMOVED", f"{nodes.name_of(hello.node)} was removed from this cluster")
+        if hello.node == node.id or hello.node not in nodes.live:
             return Refusal("NOT_MEMBER", f"node {hello.node} is not another member of this cluster")
         name, _ = node.members[hello.node]
         if certified not in (None, name):
             why = f"the certificate is for {certified}, but node {hello.node} is {name}"
             return Refusal("NOT_MEMBER", why)
         taken = self._taken(hello.node, hello.incarnation, hello.life)
-        return Refusal("TAKEN", taken) if taken else None
+        return Refusal("TAKEN", taken) if taken else self._rivalry(hello)
+
+    def _rivalry(self, hello: Hello) -> Refusal | None:
+        """Refuse a second process while the linked one is alive. A restart ends the first."""
+        peer, (_, life) = self._peers[hello.node], self._lives.get(hello.node, (0, b""))
+        if peer.up is None or hello.life == life or peer.heard_at == -math.inf:
+            return None
+        now = trio.current_time()
+        if peer.rival[0] != hello.life:
+            peer.rival = (hello.life, now)
+        if now - peer.heard_at > _SILENT_S:
+            return None
+        if peer.heard_at > peer.rival[1] + _OVERLAP_S:
+            return Refusal("TAKEN", f"node {hello.node} is running, so this is a copy of it")
+        return Refusal("NOT_READY", f"another process of node {hello.node} is still linked")
 
     def _taken(self, peer: int, incarnation: int, life: bytes) -> str:
         """Return why a process cannot be the peer's current one, or "" if it can."""

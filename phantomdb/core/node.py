@@ -55,11 +55,20 @@ class Node:
         """`identity` and `placement` are CBOR, from the `NodeCore` methods of those names."""
         self._reactor = reactor
         self._core = reactor.core
-        cluster, node, incarnation, members, bootstrap_record, *_ = cbor2.loads(identity)
+        cluster, node, incarnation, members, bootstrap_record, stored_nodes, announced = (
+            cbor2.loads(identity)
+        )
         self.cluster: int = cluster
         self.id: int = node
         self.incarnation: int = incarnation
-        #: Node id to (name, peer address).
+        #: The id, name and peer address of each founder: the first voters of groups 1 and 2.
+        self.formation: list[tuple[int, str, str]] = [(n, name, at) for n, name, at in members]
+        self.founders: tuple[int, ...] = tuple(n for n, _, _ in members)
+        #: The list of nodes that the directory held when it was opened; empty if it had none.
+        self.stored_nodes: bytes = stored_nodes
+        #: The features that each peer announced when it was last linked.
+        self.announced: dict[int, int] = dict(announced)
+        #: Node id to (name, peer address). `Membership` keeps it equal to the list of nodes.
         self.members: dict[int, tuple[str, str]] = {n: (name, at) for n, name, at in members}
         #: The bootstrap record: the message that formed the cluster. Empty if none is stored.
         self.charter: bytes = bootstrap_record
@@ -77,15 +86,16 @@ class Node:
         members: Sequence[tuple[int, str, str]],
         *,
         charter: bytes,
+        peers: bytes | None = None,
     ) -> None:
         """Initialise a directory as a node of a cluster, once only; durable on return.
 
-        `members` are (node id, name, peer address). `charter` is the bootstrap record, which is
-        stored with them.
+        `members` are the founders, as (node id, name, peer address). `charter` is the bootstrap
+        record. `peers`, as for `set_peers`, is needed if the cluster has other nodes too.
         """
         with answers():
             formation = cbor2.dumps([cluster, node, [list(member) for member in members]])
-            _core.NodeCore.form(directory, formation, charter)
+            _core.NodeCore.form(directory, formation, charter, peers)
 
     @classmethod
     def open(
@@ -152,6 +162,10 @@ class Node:
         """Return the status of one group."""
         return next(group for group in self.status() if group.id == number)
 
+    def find_group(self, number: int) -> GroupStatus | None:
+        """Return the status of one group, or `None` if this node has no replica of it."""
+        return next((group for group in self.status() if group.id == number), None)
+
     def stats(self) -> dict[str, int]:
         """Return counters and sizes by name."""
         return dict(cbor2.loads(self._core.stats())) | self._core.counters()
@@ -187,6 +201,10 @@ class Node:
         return bool(await self._reactor.ask(lambda token: self._core.leave(token, group, heir)))
 
     # Other nodes.
+
+    def set_peers(self, peers: bytes) -> None:
+        """Store a newer list of nodes (`NodeList.for_core`), and cut links to nodes it lacks."""
+        self._core.set_peers(peers)
 
     def send_control(self, peer: int, message: bytes) -> None:
         """Send a message to a peer's control plane. It is dropped if the peer is unreachable."""

@@ -136,6 +136,7 @@ class Events:
             case ElectionDue(groups):
                 self._elections.due(groups)
             case ControlReceived():
+                self._links.heard(event.peer)
                 self._control.received(event)
             case DiskChanged():
                 self._disks.changed(event)

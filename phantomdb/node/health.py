@@ -13,6 +13,7 @@ from phantomdb.cluster.availability.configuration import Configured
 from phantomdb.cluster.availability.roster import AWAY, Roster, Seen
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.membership import Member, Membership
+from phantomdb.cluster.nodes import NodeState
 from phantomdb.cluster.reports import Reports
 from phantomdb.core import GroupStatus, Node
 from phantomdb.core.profile import SERVER_VERSION, Other, Profile, ShownNode
@@ -51,9 +52,7 @@ class Starting:
 
     def profile(self, phase: str) -> Profile:
         """Return the health check data, naming any nodes that the formation is waiting for."""
-        whom = ", ".join(f"{address} ({why})" for address, why in self._missing().items())
-        why = json.dumps(f"waiting for {whom}") if whom else ""
-        return Profile(phase, why, _described(self._name, "", {}))
+        return Profile(phase, _waiting_for(self._missing()), _described(self._name, "", {}))
 
     def metrics(self) -> tuple[bytes, str]:
         """Return no metrics, since the core is not open."""
@@ -99,6 +98,8 @@ class NodeHealth:
         self._network = network
         self._scope = f"{node.cluster:016x}"
         self._started: datetime | None = None
+        #: What keeps this node from serving, and why.
+        self.missing: Mapping[str, str] = {}
 
     def profile(self, phase: str) -> Profile:
         """Return the data that the reactor needs from Python to answer health checks."""
@@ -122,7 +123,9 @@ class NodeHealth:
         tags, settings = [*own.report.tags.items()], [*known.parameters.items()]
         described = _described(own.name, self._scope, more)
         members = [self._shown(seen) for seen in self._roster.members()]
-        return Profile(phase, "", described, tags, own.lag, others, settings, members)
+        return Profile(
+            phase, _waiting_for(self.missing), described, tags, own.lag, others, settings, members
+        )
 
     def _shown(self, seen: Seen) -> ShownNode:
         host, port = "", 0
@@ -152,7 +155,7 @@ class NodeHealth:
 
     def cluster(self) -> ClusterHealth:
         """Return the members, in Patroni's terms, and the groups with their replicas."""
-        members, system = self._membership.members, self._node.group(SYSTEM_GROUP)
+        members, system = self._membership.members, self._node.find_group(SYSTEM_GROUP)
         return ClusterHealth(
             tuple(self._member(members[it.node], it, system) for it in self._roster.members()),
             tuple(self._group(group, members) for group in self._node.status()),
@@ -163,9 +166,10 @@ class NodeHealth:
             self._configured.known.scheduled,
         )
 
-    def _member(self, member: Member, seen: Seen, system: GroupStatus) -> MemberHealth:
+    def _member(self, member: Member, seen: Seen, system: GroupStatus | None) -> MemberHealth:
         address = Address.parse(member.pg) if member.pg else None
-        leads, report = member.node == system.leader, seen.report
+        leads, report = system is not None and member.node == system.leader, seen.report
+        entry = self._membership.nodes.live.get(member.node)
         return MemberHealth(
             name=member.name,
             role="leader" if leads else "replica",
@@ -173,7 +177,7 @@ class NodeHealth:
             host=address.host if address else "",
             port=address.port if address else 0,
             api_url=f"http://{member.admin}/" if member.admin else "",
-            timeline=system.term,
+            timeline=system.term if system else 0,
             lag=seen.lag.size_bytes if seen.lag else None,
             disk=self._disk(member.node),
             sql_memory=self._sql_memory(member.node),
@@ -182,6 +186,8 @@ class NodeHealth:
             read_port=report.read_port if report else 0,
             version=report.software if report else "",
             tags=_tags(seen),
+            labels=dict(entry.labels) if entry else {},
+            membership=str(entry.state if entry else NodeState.REMOVED),
         )
 
     def _disk(self, node: int) -> DiskSizes | None:
@@ -201,6 +207,12 @@ class NodeHealth:
             if node in members
         )
         return GroupHealth(group.id, leader.name if leader else None, group.term, replicas)
+
+
+def _waiting_for(missing: Mapping[str, str]) -> str:
+    """Return why a node is not ready, as a JSON string; empty if nothing is missing."""
+    whom = ", ".join(f"{what} ({why})" for what, why in missing.items())
+    return json.dumps(f"waiting for {whom}") if whom else ""
 
 
 def _described(name: str, scope: str, more: Mapping[str, object]) -> str:

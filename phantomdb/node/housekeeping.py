@@ -4,7 +4,8 @@ A failed task is retried. Each distinct failure is logged once.
 """
 
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 
 import trio
 
@@ -37,12 +38,18 @@ class Housekeeper:
         """Publish this node's addresses, retrying until that succeeds."""
         await self.see_to("publish this node's addresses", self._membership.announce)
 
+    async def register(self, labels: Mapping[str, str] | None) -> None:
+        """Update this node's entry in the list of nodes, retrying until that succeeds."""
+        register = partial(self._membership.register, labels)
+        await self.see_to("update this node's entry in the list of nodes", register)
+
     async def run(self) -> None:
         """Refresh the other members' addresses until cancelled."""
         while True:
+            version = self._membership.nodes.version
             await self._tried("read the other members' addresses", self._membership.learn)
-            is_complete = self._membership.is_complete
-            await trio.sleep(HOUSEKEEPING_S if is_complete else ACQUAINT_S)
+            with trio.move_on_after(HOUSEKEEPING_S if self._membership.is_complete else ACQUAINT_S):
+                await self._membership.changed(version)
 
     async def clear(self) -> None:
         """Drop orphaned temporary schemas until cancelled."""

@@ -19,11 +19,14 @@ from phantomdb.base.settings import NodeSettings, Slots
 from phantomdb.base.world import Address, Request, World
 from phantomdb.cluster.dialling import Dialler
 from phantomdb.cluster.formation import Self
-from phantomdb.cluster.greetings import Greetings
-from phantomdb.cluster.joining import Joining
-from phantomdb.cluster.membership import Member
+from phantomdb.cluster.greetings import Greetings, MemberServices
+from phantomdb.cluster.joining.admission import Admission
+from phantomdb.cluster.joining.directory import Joining
+from phantomdb.cluster.joining.discovery import Discovery, lan_names
+from phantomdb.cluster.membership import Member, Membership
 from phantomdb.cluster.reports import REPORT_S
 from phantomdb.core import Node, Reactor
+from phantomdb.core.events import Event, FirstHeard, HttpRequest
 from phantomdb.node.events import ListenerEvents
 from phantomdb.node.health import NodeHealth, Starting
 from phantomdb.node.listeners.addresses import advertised, check_reachable
@@ -52,6 +55,7 @@ class Launcher:
         self._joining: Joining | None = None
         self._node: Node | None = None
         self._parts: Parts | None = None
+        self._backlog: list[Event] = []
         self._is_serving = False
         self._health: Starting | NodeHealth
         self._certificates: Certificates
@@ -113,31 +117,38 @@ class Launcher:
         settings, world = self._settings, self._world
         own = self._own(listeners)
         dialler = Dialler(reactor, world.network)
+        bound = listeners.peers[0].address
+        discovery = Discovery(world.network, settings.join, settings.discovery, bound)
         joining = self._joining = Joining(
-            settings, world.random, lambda: self._open_core(reactor), dialler.ask
+            settings, world.random, lambda: self._open_core(reactor), dialler.ask, discovery
         )
         self._health = Starting(
             own.name, own.pg, own.admin, settings.network, missing=lambda: joining.missing
         )
         greetings = Greetings(reactor, joining.answer)
-        admin = AdminApi(reactor, nursery, lambda: self._health)
+        admin = AdminApi(reactor, nursery, lambda: self._health, self)
         listener_events = ListenerEvents(listeners, greetings, self._stopping, admin)
         reactor.on_event = listener_events.take
         nursery.start_soon(reactor.run)
         nursery.start_soon(self._keep_telling)
 
         node = await joining.join(own)
-        name, _ = node.members[node.id]
-        self._certificates.check_member(name)
         self._node = node
         read_port = listeners.readers[0].address.port if listeners.readers else 0
         parts = self._parts = Parts(
             node, reactor, world, settings, own=own, read_port=read_port, stopping=self._stopping
         )
         self._health = parts.health
+        self._certificates.check_member(parts.membership.own.name)
+        parts.membership.check_not_removed()
         admin.services = Services(node, parts.configured, parts.switcher, self, world.random)
         reactor.on_event = parts.events(listener_events, nursery).take
-        greetings.open_links(parts.links)
+        for event in self._backlog:
+            reactor.on_event(event)
+        admission = Admission(node, parts.membership, parts.roster, lan_names(settings.discovery))
+        greetings.services = MemberServices(parts.links, parts.membership, admission, nursery)
+        nursery.start_soon(self._stop_when_removed, parts.membership)
+        nursery.start_soon(discovery.announce)
         await parts.start(nursery)
         if self._stopping.begun.is_set():
             return
@@ -162,8 +173,9 @@ class Launcher:
         )
 
     def _open_core(self, reactor: Reactor) -> Node:
+        """Open the data directory. The core's events wait in the backlog until `Parts` exists."""
         settings = self._settings
-        return Node.open(
+        node = Node.open(
             settings.directory,
             reactor,
             self._world,
@@ -174,6 +186,24 @@ class Launcher:
             slow_statement_ms=settings.slow_statement_ms,
             network=settings.network,
         )
+        on_listener_event = reactor.on_event
+
+        def on_event(event: Event) -> None:
+            if isinstance(event, FirstHeard | HttpRequest):
+                on_listener_event(event)
+            else:
+                self._backlog.append(event)
+
+        reactor.on_event = on_event
+        return node
+
+    async def _stop_when_removed(self, membership: Membership) -> None:
+        """Shut down gracefully on removal. A node that does not serve yet fails to start."""
+        await membership.wait_for_removal()
+        if not self._is_serving:
+            membership.check_not_removed()
+        logger.warning("this node was removed from the cluster, and stops")
+        self.stop()
 
     async def _keep_telling(self) -> None:
         while True:
@@ -186,6 +216,7 @@ class Launcher:
         phase = "stopping" if self._stopping.begun.is_set() else phase
         if parts := self._parts:
             parts.roster.tell(phase)
+            parts.roster.note_absences()
             parts.event_history.look()
             self._stopping.watch(parts.node)
             is_due = self.restarts_at is not None and self.restarts_at <= parts.node.now()

@@ -7,7 +7,6 @@ import trio
 
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
-from phantomdb.catalog.keys import ROWS_GROUP
 from phantomdb.cluster.availability.candidates import as_leader
 from phantomdb.cluster.availability.configuration import Configured
 from phantomdb.cluster.availability.event_history import EventHistory
@@ -23,6 +22,7 @@ from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.cluster.reports import Reports
 from phantomdb.consensus.elections import ElectionController
 from phantomdb.core import Node, Reactor
+from phantomdb.node.arrival import Arrival
 from phantomdb.node.events import Events, ListenerEvents
 from phantomdb.node.health import NodeHealth
 from phantomdb.node.housekeeping import Housekeeper
@@ -55,16 +55,26 @@ class Parts:
     ) -> None:
         software = version("phantomdb")
         self.node = node
+        self._labels = None if settings.labels is None else dict(settings.labels)
         self.membership = Membership(node, own)
         where = Where(own.peer, self.membership.peer_address, settings.join)
         dialler = Dialler(reactor, world.network)
         self.links = Links(
-            node, reactor, dialler, world.random, settings.limits, software, where=where
+            node,
+            reactor,
+            dialler,
+            world.random,
+            settings.limits,
+            software,
+            where=where,
+            membership=self.membership,
         )
         disks = self._disks = Disks(node)
         self._disk_log = DiskLog(disks)
         self._reports = Reports(node, disks)
-        self._orphaned_schemas = OrphanedSchemas(node, lambda: self.links.connected)
+        self._orphaned_schemas = OrphanedSchemas(
+            node, lambda: self.links.connected, self.membership.is_removed
+        )
         self._transactions = TransactionService(node)
         first = NodeReport(
             "starting",
@@ -107,7 +117,7 @@ class Parts:
             self.links,
             Decisions(self.node, nursery, self._shard_groups.place),
             self._elections,
-            Control(self._reports, self._disks, self.roster, self.switcher),
+            Control(self._reports, self._disks, self.roster, self.switcher, self.membership),
             orphaned_schemas=self._orphaned_schemas,
             disks=self._disks,
             disk_log=self._disk_log,
@@ -121,15 +131,13 @@ class Parts:
         """Start them all; returns once statements can be answered, with the cluster's settings."""
         nursery.start_soon(self._elections.run)
         nursery.start_soon(self._transactions.run)
-        for number in sorted(self.node.members.keys() - {self.node.id}):
-            nursery.start_soon(self.links.keep, number)
-        while not all(group.leader for group in self.node.status()[:ROWS_GROUP]):
-            await trio.sleep(LEADERS_LOOK_S)
+        nursery.start_soon(self.links.run)
         house = Housekeeper(self.membership, self._orphaned_schemas)
+        arrival = Arrival(self.node, self.membership, self.roster, self.health)
+        await arrival.run(nursery, house, self._labels)
         await nursery.start(self._follow_shards, house)
         while not all(group.leader for group in self.node.status()):
             await trio.sleep(LEADERS_LOOK_S)
-        nursery.start_soon(house.announce)
         nursery.start_soon(house.run)
         nursery.start_soon(house.clear)
         nursery.start_soon(self._disk_log.run)

@@ -17,7 +17,7 @@ from typing import NoReturn, Self
 
 import trio
 
-from phantomdb.base.world import Address, Listener, Request
+from phantomdb.base.world import Address, Listener, Multicast, Request
 
 #: Connections that may wait for `accept`.
 _BACKLOG = 1024
@@ -45,6 +45,11 @@ _OWN_CGROUPS = Path("/proc/self/cgroup")
 _CGROUPS = Path("/sys/fs/cgroup")
 #: The file descriptor limit assumed if the system sets none.
 _DESCRIPTORS_MAX = 1 << 20
+#: The multicast group of beacons, and the most that is read of a datagram.
+_BEACON_GROUP = ("239.255.74.0", 7400)
+_BEACON_BYTES_MAX = 256
+#: Linux's option to receive a group's datagrams from all interfaces, which is on by default.
+_IP_MULTICAST_ALL = 49
 
 
 class RealClock:
@@ -96,8 +101,24 @@ class RealListener:
             self._path.unlink(missing_ok=True)
 
 
+class RealMulticast:
+    """A UDP socket for the beacons' multicast group."""
+
+    def __init__(self, opened: trio.socket.SocketType) -> None:
+        self._socket = opened
+
+    async def send(self, datagram: bytes) -> None:
+        """Send a datagram to the group."""
+        await self._socket.sendto(datagram, _BEACON_GROUP)
+
+    async def receive(self) -> tuple[bytes, str]:
+        """Return the next datagram and its source host."""
+        datagram, (host, _) = await self._socket.recvfrom(_BEACON_BYTES_MAX)
+        return datagram, host
+
+
 class RealNetwork:
-    """TCP and Unix sockets."""
+    """TCP, UDP and Unix sockets."""
 
     def bind(self, address: Address) -> Listener:
         """Listen on an address. Raises `OSError` if it is in use or not local."""
@@ -141,6 +162,29 @@ class RealNetwork:
             address.host, address.port, type=socket.SOCK_STREAM, proto=socket.IPPROTO_TCP
         )
         return [Address(str(place[0]), int(place[1])) for *_, place in found]
+
+    @contextlib.contextmanager
+    def multicast(self, host: str, *, listens: bool) -> Iterator[Multicast]:
+        """Open the beacons' group on the interface that has `host`. Raises `OSError`.
+
+        A wildcard means the default interface. Datagrams never pass a router.
+        """
+        host = "0.0.0.0" if host == "::" else host  # noqa: S104 - the operator's own wildcard
+        if ":" in host:
+            raise OSError(errno.EAFNOSUPPORT, os.strerror(errno.EAFNOSUPPORT))
+        interface = socket.inet_aton(host)
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as opened:
+            if listens:
+                opened.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                opened.setsockopt(socket.IPPROTO_IP, _IP_MULTICAST_ALL, 0)
+                opened.bind(_BEACON_GROUP)
+                membership = socket.inet_aton(_BEACON_GROUP[0]) + interface
+                opened.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, membership)
+            else:
+                opened.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, interface)
+                opened.bind((host, 0))
+            with trio.socket.from_stdlib_socket(opened) as wrapped:
+                yield RealMulticast(wrapped)
 
 
 #: An address family, and a socket address in that family's format.

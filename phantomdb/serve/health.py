@@ -48,6 +48,9 @@ class MemberHealth:
     read_port: int = 0
     version: str = ""
     tags: dict[str, str | bool] = field(default_factory=dict)
+    labels: dict[str, str] = field(default_factory=dict)
+    #: Its state in the list of nodes: `joining`, `up` or `draining`.
+    membership: str = "joining"
 
 
 @dataclass(frozen=True, slots=True)

@@ -199,12 +199,15 @@ class Hello(Message):
         if max(self.node, self.incarnation) > _KEY_MAX:
             raise ValueError("a node id and an incarnation have 32 bits")
         if self.address:
-            Address.parse(self.address)
+            Address.parse(str(self.address))
 
 
 @message(tag=6)
 class Refusal(Message):
-    """Why a link is rejected: WRONG_CLUSTER, WRONG_VERSION, NOT_MEMBER or TAKEN."""
+    """Why a link or a join is rejected.
+
+    A link's code is WRONG_CLUSTER, WRONG_VERSION, NOT_MEMBER, REMOVED, NOT_READY or TAKEN.
+    """
 
     code: str
     detail: str

@@ -27,7 +27,7 @@ PLACEMENT = cbor2.dumps([[of, [[of + 1, [1, 2, 3]]]] for of in range(3)])
 def identity(node: int = 1, *, nodes: int = 3, incarnation: int = 1) -> bytes:
     """Return the identity of a node, whose peers are at 127.0.0.1:700N."""
     members = [[n, f"n{n}", f"127.0.0.1:{7000 + n}"] for n in range(1, nodes + 1)]
-    return cbor2.dumps([CLUSTER, node, incarnation, members, b""])
+    return cbor2.dumps([CLUSTER, node, incarnation, members, b"", b"", []])
 
 
 class FakeCore:

@@ -27,7 +27,8 @@ _LOOK_S = 0.1
 def stop(api: Remote, *, grace: int | None, is_now: bool, is_sure: bool) -> None:
     """Drain and stop the node at --address, as SIGTERM does.
 
-    Waits until the node has closed its listeners. Needs phantom_operator.
+    Waits until the node has closed its listeners. Needs phantom_operator. It works without a
+    quorum too, unless the login is a token.
     """
     api.cluster()  # Whether it is a node.
     name = json.loads(api.admin.ask("GET", "/patroni"))["patroni"]["name"]

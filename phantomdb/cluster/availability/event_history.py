@@ -61,7 +61,9 @@ class EventHistory:
 
     def look(self) -> None:
         """Queue a row for each change since the last call."""
-        system, own, stats = self._node.group(SYSTEM_GROUP), self._roster.own, self._node.stats()
+        if (system := self._node.find_group(SYSTEM_GROUP)) is None:
+            return
+        own, stats = self._roster.own, self._node.stats()
         without_s = trio.current_time() - self._led_at
         if not system.leader:
             is_long = without_s > QUORUM_SUPPORTS * stats["support_ms"] / 1_000

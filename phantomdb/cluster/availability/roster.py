@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 import trio
 
+from phantomdb.cluster.absences import Absences
 from phantomdb.cluster.availability.lag import LagMeter
 from phantomdb.cluster.disks import Disks, is_stalled
 from phantomdb.cluster.links import Links
@@ -57,6 +58,7 @@ class Roster:
         self._disks = disks
         self._links = links
         self._own = own
+        self._absences = Absences()
         self._told: dict[int, tuple[NodeReport, float]] = {}
         self._meters: defaultdict[int, LagMeter] = defaultdict(LagMeter)
         #: How many groups there were at the last report, and when that was.
@@ -88,7 +90,7 @@ class Roster:
             for group in groups[self._group_count :]:
                 self._meters[group.id].was_current(self._told_at)
         self._group_count, self._told_at = len(groups), now
-        lags = [self._meters[group.id].lag_s(group.applied, now) for group in groups]
+        lags = [self._meters[group.id].lag_s(group.applied, now) for group in groups] or [None]
         position = sum(group.position for group in groups)
         furthest = max([position, *(report.position for report, _ in self._told.values())])
         is_behind = any(meter.is_behind for meter in self._meters.values())
@@ -104,6 +106,15 @@ class Roster:
         for peer in self._links.reading(messages.AVAILABILITY):
             self._node.send_control(peer, messages.encode(self._own))
 
+    def note_absences(self) -> None:
+        """Record which members are away. Call this regularly."""
+        away = [member.node for member in self.members() if member.state in AWAY]
+        self._absences.look(away, trio.current_time())
+
+    def away_s(self, number: int) -> float:
+        """Return for how long a member has been away while this node ran; 0 if it is reachable."""
+        return self._absences.away_s(number) if self.member(number).state in AWAY else 0.0
+
     @property
     def own(self) -> Seen:
         """The local node."""
@@ -114,7 +125,7 @@ class Roster:
         return [self.member(number) for number in sorted(self._node.members)]
 
     def member(self, number: int) -> Seen:
-        """Return the member with that number."""
+        """Return the member with that number. A removed one is unreachable."""
         now, is_own = trio.current_time(), number == self._node.id
         report, heard_at = (self._own, now) if is_own else self._told.get(number, (None, now))
         phase, disk = report.phase if report else "serving", self._disks.of(number)
@@ -128,5 +139,5 @@ class Roster:
             state = "stalled"
         else:
             state = "degraded" if disk.is_short else "running"
-        name, _ = self._node.members[number]
+        name, _ = self._node.members.get(number, (f"node {number}", ""))
         return Seen(number, name, state, report)

@@ -24,8 +24,16 @@ from phantomdb.cluster.availability.switchover import NoSwitchover
 from phantomdb.core import Reactor
 from phantomdb.core.events import HttpRequest
 from phantomdb.serve.admin import config, patroni, records, shards
-from phantomdb.serve.admin.calls import Call, Response, Routes, Services
-from phantomdb.serve.admin.login import Caller, Guesses, NoLogin, NotAllowed, TooManyGuesses, log_in
+from phantomdb.serve.admin.calls import Call, Process, Response, Routes, Services
+from phantomdb.serve.admin.login import (
+    Caller,
+    Guesses,
+    NoLogin,
+    NotAllowed,
+    TooManyGuesses,
+    is_trusted,
+    log_in,
+)
 from phantomdb.serve.health import Health
 
 logger = logging.getLogger(__name__)
@@ -35,7 +43,7 @@ ROUTES: Routes = patroni.ROUTES | config.ROUTES | records.ROUTES | shards.ROUTES
 PATIENCE_S = 30.0
 #: How often a request is retried after a write conflict.
 _REPEATS = 3
-_WITHOUT_QUORUM = "Logins and audit rows need a majority. Without one, stop a node with SIGTERM."
+_WITHOUT_QUORUM = "Logins and audit rows need a majority. `phantomdb stop` works without one."
 #: The first matching class decides the status. Any other error is 503.
 _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
     (UsageError, 400),
@@ -53,8 +61,13 @@ class AdminApi:
     """Serves the HTTP requests that the reactor does not answer itself."""
 
     def __init__(
-        self, reactor: Reactor, nursery: trio.Nursery, health: Callable[[], Health]
+        self,
+        reactor: Reactor,
+        nursery: trio.Nursery,
+        health: Callable[[], Health],
+        process: Process,
     ) -> None:
+        self._process = process
         self._reactor = reactor
         self._nursery = nursery
         self._health = health
@@ -88,10 +101,16 @@ class AdminApi:
             return patroni.VIEWS[request.path](self._health())
         if (method, request.path) not in ROUTES:
             return _no_route(method, request.path)
+        is_stop = (method, request.path) == patroni.STOP
         if self.services is None:
-            raise NoLeader("this node is starting")
+            if not (is_stop and is_trusted(request)):
+                raise NoLeader("this node is starting")
+            self._process.stop()
+            return Response.saying("shutdown scheduled", 202)
         power, route = ROUTES[method, request.path]
-        caller = await log_in(self.services.node, request, self._guesses) if power else Caller()
+        node, caller = self.services.node, Caller()
+        if power:
+            caller = await log_in(node, request, self._guesses, needs_quorum=not is_stop)
         caller.needs(power)
         call = Call(request, caller, self.services)
         for _ in range(_REPEATS):

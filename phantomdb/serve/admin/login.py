@@ -9,9 +9,12 @@
 import base64
 import hashlib
 import json
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from enum import IntEnum
+from functools import partial
 
 import trio
 
@@ -29,6 +32,8 @@ REMEMBERED_S = 10.0
 APART_S = 1.0
 #: The most hosts that are tracked.
 _HOSTS_MAX = 4_096
+#: How long a request that needs no quorum waits for one.
+QUORUM_WAIT_S = 2.0
 
 
 class Power(IntEnum):
@@ -86,6 +91,13 @@ async def newest_role(node: Node, name: str, whence: str) -> KnownRole:
     return await node.role(name, whence)
 
 
+async def known_role(node: Node, name: str, whence: str) -> KnownRole:
+    """Like `newest_role`, but without a quorum the local catalog decides."""
+    with trio.move_on_after(QUORUM_WAIT_S), suppress(PhantomError):
+        await node.barrier(ROWS_GROUP)
+    return await node.role(name, whence)
+
+
 class Guesses:
     """Throttles hosts by the number and time of their wrong passwords."""
 
@@ -105,8 +117,21 @@ class Guesses:
             del self._wrong[next(iter(self._wrong))]
 
 
-async def log_in(node: Node, request: HttpRequest, guesses: Guesses) -> Caller:
-    """Authenticate a request. Raises `NoLogin`, `NotAllowed` or `NoLeader`."""
+def is_trusted(request: HttpRequest) -> bool:
+    """Whether a request comes from the superuser without a login, which needs no catalog."""
+    return (
+        request.trust == "anyone" and not {"origin", "authorization"} & dict(request.headers).keys()
+    )
+
+
+async def log_in(
+    node: Node, request: HttpRequest, guesses: Guesses, *, needs_quorum: bool = True
+) -> Caller:
+    """Authenticate a request. Raises `NoLogin`, `NotAllowed` or `NoLeader`.
+
+    A token always needs a quorum, because only the system group's leader can look it up.
+    """
+    find_role = partial(newest_role if needs_quorum else known_role, node)
     headers = dict(request.headers)
     if "origin" in headers:
         # Any web page could make a local browser send a trusted request.
@@ -116,23 +141,28 @@ async def log_in(node: Node, request: HttpRequest, guesses: Guesses) -> Caller:
     scheme, _, secret = headers.get("authorization", "").partition(" ")
     match scheme.lower():
         case "basic":
-            return await _by_password(node, secret, request.whence, guesses)
+            return await _by_password(find_role, secret, request.whence, guesses)
         case "bearer":
             return await _by_token(node, secret, request.whence)
         case "" if request.trust == "certified":
-            role = await newest_role(node, request.said, request.whence)
+            role = await find_role(request.said, request.whence)
             return _caller(request.said, "certificate", role)
         case "" if request.trust == "anyone":
             return Caller("postgres", "trust", Power.ADMIN)
     raise NoLogin("a login is needed", hint="Send a password, a token or a client certificate.")
 
 
-async def _by_password(node: Node, secret: str, whence: str, guesses: Guesses) -> Caller:
+async def _by_password(
+    find_role: Callable[[str, str], Awaitable[KnownRole]],
+    secret: str,
+    whence: str,
+    guesses: Guesses,
+) -> Caller:
     try:
         name, _, password = base64.b64decode(secret).decode().partition(":")
     except ValueError:
         raise _failed() from None
-    role = await newest_role(node, name, whence)
+    role = await find_role(name, whence)
     host, now = whence.rpartition(":")[0], trio.current_time()
     if not guesses.allows(host, now):
         raise TooManyGuesses("too many wrong passwords", hint="Try again in a second.")

@@ -1,19 +1,28 @@
 """Patroni 4's routes, except the health checks, which `rust_core/node/src/health` answers.
 
-An action is validated, then audited, then performed. It never runs without its audit row.
+An action is validated, then audited, then performed. It never runs without its audit row, except
+for a stop: a node without a quorum can write none, and logs the request instead.
 """
 
+import logging
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import asdict, replace
 
-from phantomdb.base.errors import NotSupported, Refused, UsageError
+import trio
+
+from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
 from phantomdb.catalog.keys import HISTORY, SYSTEM_GROUP
 from phantomdb.cluster.availability.switchover import NoSwitchover, Switchover
 from phantomdb.cluster.journal import Journal
 from phantomdb.serve.admin.calls import Call, Response, Routes, taken
-from phantomdb.serve.admin.login import Power
+from phantomdb.serve.admin.login import QUORUM_WAIT_S, Power
 from phantomdb.serve.health import Health
 
+logger = logging.getLogger(__name__)
+
+#: The route that works without a quorum.
+STOP = ("POST", "/sigterm")
 #: The most terms in `/history`, which needs no login.
 _HISTORY_MAX = 100
 #: The longest grace period that a stop request may ask for.
@@ -115,13 +124,19 @@ async def _stop(call: Call) -> Response:
     grace_s = None if body.get("grace_s") is None else taken(body, "grace_s", 0)
     if not 0 <= (grace_s or 0) <= _GRACE_S_MAX:
         raise UsageError(f"grace_s must be from 0 to {_GRACE_S_MAX}")
-    await call.audit(body)
+    is_audited = False
+    with trio.move_on_after(QUORUM_WAIT_S), suppress(PhantomError):
+        await call.audit(body)
+        is_audited = True
+    if not is_audited:
+        who = f"{call.caller.role} from {call.request.whence}"
+        logger.warning("%s stops this node; the audit row could not be written", who)
     call.services.process.stop(grace_s=grace_s)
     return Response.saying("shutdown scheduled", 202)
 
 
 async def _reinitialize(_call: Call) -> Response:
-    hint = "Members cannot be replaced after the cluster has formed."
+    hint = "Empty the data directory, and start the node with --name NAME --replace."
     raise NotSupported("reinitializing a node is not supported", hint=hint)
 
 
@@ -138,6 +153,6 @@ ROUTES: Routes = {
     ("POST", "/restart"): (Power.OPERATOR, _restart),
     ("DELETE", "/restart"): (Power.OPERATOR, _unschedule_restart),
     ("POST", "/reload"): (Power.OPERATOR, _reload),
-    ("POST", "/sigterm"): (Power.OPERATOR, _stop),
+    STOP: (Power.OPERATOR, _stop),
     ("POST", "/reinitialize"): (Power.ADMIN, _reinitialize),
 }

@@ -266,16 +266,14 @@ async def test_other_messages_are_malformed_before_a_cluster_is_formed(
     ("join", "wrong"),
     [
         ([MEMBERS[0], MEMBERS[0], MEMBERS[1]], "twice"),
-        (MEMBERS[:2], "names 2 nodes"),
-        ([*MEMBERS, Address("127.0.0.1", 7004)], "names 4 nodes"),
-        ([*MEMBERS[1:], Address("127.0.0.1", 7004)], "does not name this node"),
+        ([Address("127.0.0.1", 7001 + at) for at in range(33)], "names 33 nodes"),
     ],
 )
 def test_a_list_that_cannot_be_meant_is_refused(join: list[Address], wrong: str) -> None:
     with pytest.raises(UsageError, match=wrong):
-        check_list(join, MEMBERS[0])
+        check_list(join)
 
 
 def test_the_order_of_a_list_means_nothing() -> None:
-    assert check_list(list(reversed(MEMBERS)), MEMBERS[0]) == tuple(MEMBERS)
+    assert check_list(list(reversed(MEMBERS))) == tuple(MEMBERS)
     assert hash_of_list(list(reversed(MEMBERS))) == hash_of_list(MEMBERS)

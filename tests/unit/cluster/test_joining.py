@@ -8,7 +8,8 @@ import trio
 
 from phantomdb.base.world import Address
 from phantomdb.cluster.formation import Self
-from phantomdb.cluster.joining import Joining
+from phantomdb.cluster.joining.directory import Joining
+from phantomdb.cluster.joining.discovery import Discovery
 from phantomdb.wire import messages
 from phantomdb.wire.messages import Form, MalformedMessage, Probe
 
@@ -20,13 +21,17 @@ OWN = Self(b"", "n1", Address("a", 2), Address("a", 1), Address("a", 3))
 class Core:
     """The core of a directory that was formed in an earlier life."""
 
+    id = cluster = 1
+    stored_nodes = b""
     charter: ClassVar = messages.encode(FORM)
 
 
 async def test_a_formed_directory_opens_and_answers_with_its_bootstrap_record() -> None:
     core: Any = Core()
     nothing: Any = None
-    joining = Joining(nothing, random.Random(0), lambda: core, nothing)
+    joining = Joining(
+        nothing, random.Random(0), lambda: core, nothing, Discovery(nothing, (), (), OWN.peer)
+    )
     with pytest.raises(MalformedMessage, match="before this node is open"):
         joining.answer(PROBE)
     with trio.fail_after(1):

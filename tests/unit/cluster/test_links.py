@@ -15,8 +15,10 @@ from phantomdb.base.errors import IdentityTaken
 from phantomdb.base.settings import Limits
 from phantomdb.base.world import Address
 from phantomdb.cluster.dialling import Dialler
-from phantomdb.cluster.greetings import Greetings
+from phantomdb.cluster.formation import Self
+from phantomdb.cluster.greetings import Greetings, MemberServices
 from phantomdb.cluster.links import STREAMS, Links, Where
+from phantomdb.cluster.membership import Membership
 from phantomdb.core import FEATURES
 from phantomdb.core.events import FirstHeard, LinkDown, LinkUp
 from phantomdb.wire import messages
@@ -47,6 +49,7 @@ class Fixture:
         self.rows: dict[int, Address] = {}
         self.list = [HERE, THERE]
         self.peer = THERE
+        self.membership = Membership(self.node, Self(b"", "", HERE, HERE, HERE))
         self.links = Links(
             self.node,
             self.reactor,
@@ -54,7 +57,8 @@ class Fixture:
             world.random,
             Limits(),
             "0.1",
-            where=Where(HERE, self.rows.get, self.list),
+            where=Where(Address("127.0.0.1", 7000 + number), self.rows.get, self.list),
+            membership=self.membership,
         )
         self.greetings = Greetings(self.reactor, self._answer)
         self._connection = 0
@@ -183,7 +187,7 @@ def test_first_messages_that_are_no_hello_go_elsewhere_or_are_closed(fixture: Fi
     early = FirstHeard(8, "127.0.0.1:9", None, messages.encode(hello(1)))
     fixture.greetings.heard(early)
     assert fixture.core.take("close") == [(8,)], "it has no links yet"
-    fixture.greetings.open_links(fixture.links)
+    fixture.greetings.services = MemberServices(fixture.links, fixture.membership, None, None)
     fixture.greetings.heard(early)
     assert fixture.adopted() == [(8, 1, 0)]
     for message in (b"", b"GET /", messages.encode(Refusal("TAKEN", ""))):

@@ -6,7 +6,7 @@ import cbor2
 import trio
 
 from phantomdb.base.world import Address
-from phantomdb.catalog.keys import NODES, SYSTEM_GROUP
+from phantomdb.catalog.keys import NODE_LIST, NODES, SYSTEM_GROUP
 from phantomdb.cluster.formation import Self
 from phantomdb.cluster.membership import Member, Membership
 from phantomdb.core.rows import Row, RowSpan, RowWrite
@@ -22,13 +22,15 @@ class Core:
     id = 1
     members: ClassVar = {1: ("n1", "an older address:2"), 2: ("n2", "b:2")}
 
+    stored_nodes = charter = b""
+
     def __init__(self) -> None:
         self.rows: list[bytes] = []
 
     async def read_rows(self, group: int, spans: list[RowSpan]) -> list[list[Row]]:
         await trio.lowlevel.checkpoint()
-        assert (group, spans) == (SYSTEM_GROUP, [RowSpan(NODES)])
-        return [[Row(value, 1) for value in self.rows]]
+        assert (group, spans) == (SYSTEM_GROUP, [RowSpan(NODE_LIST, [0]), RowSpan(NODES)])
+        return [[], [Row(value, 1) for value in self.rows]]
 
     async def write_rows(self, group: int, writes: list[RowWrite]) -> int:
         await trio.lowlevel.checkpoint()

@@ -8,7 +8,8 @@ import trio
 import trio.testing
 
 from phantomdb.base.errors import NoLeader
-from phantomdb.cluster.orphaned_schemas import GIVEN_UP_S, Absences, OrphanedSchemas, is_left
+from phantomdb.cluster.absences import Absences
+from phantomdb.cluster.orphaned_schemas import GIVEN_UP_S, OrphanedSchemas, is_left
 from phantomdb.core.node import TemporarySchema
 
 
@@ -28,19 +29,25 @@ def test_what_others_have_is_left_once_they_are_given_up() -> None:
     assert is_left(schema(2, 4), 1, {2, 3})
 
 
-def test_a_node_is_given_up_after_a_long_time_without_a_link() -> None:
-    absences = Absences([2, 3])
-    looks = range(100, 100 + int(GIVEN_UP_S), 5)
-    assert [absences.given_up({2}, at) for at in looks] == [frozenset()] * len(looks)
-    assert absences.given_up({2}, 100 + GIVEN_UP_S) == {3}
-    assert absences.given_up({2, 3}, 101 + GIVEN_UP_S) == frozenset(), "it is back"
-    assert absences.given_up({2}, 102 + GIVEN_UP_S) == frozenset(), "it has just gone"
+def test_an_absence_lasts_until_the_node_is_back() -> None:
+    absences = Absences()
+    for now in range(100, 131, 5):
+        absences.look({3}, now)
+    assert (absences.away_s(2), absences.away_s(3)) == (0, 30)
+    absences.look((), 131)
+    absences.look({3}, 132)
+    assert absences.away_s(3) == 0, "it has just gone"
 
 
-def test_nobody_is_given_up_by_a_node_that_did_not_look() -> None:
-    absences = Absences([2])
-    absences.given_up((), 100)
-    assert absences.given_up((), 101 + GIVEN_UP_S) == frozenset(), "it may have been there"
+def test_nobody_was_away_for_a_node_that_did_not_look() -> None:
+    absences = Absences()
+    absences.look({2}, 100)
+    absences.look({2}, 101 + GIVEN_UP_S)
+    assert absences.away_s(2) == 0, "it may have been there"
+
+
+def is_removed(node: int) -> bool:
+    return node == 9
 
 
 class Core:
@@ -48,7 +55,6 @@ class Core:
 
     id = 1
     members: ClassVar = {1: ("n1", ""), 2: ("n2", ""), 3: ("n3", "")}
-    groups: ClassVar = {0: 1, 1: 2}
 
     def __init__(self, schemas: Iterable[TemporarySchema]) -> None:
         self.schemas = {it.name: it for it in schemas}
@@ -77,7 +83,7 @@ async def test_the_leader_of_the_rows_clears_up_for_a_node_that_does_not_come_ba
 ) -> None:
     del autojump_clock
     core: Any = Core([schema(1, 1), schema(1, 2, lives=True), schema(2, 5), schema(3, 1)])
-    orphaned_schemas = OrphanedSchemas(core, lambda: {3})
+    orphaned_schemas = OrphanedSchemas(core, lambda: {3}, is_removed)
     await orphaned_schemas.drop()
     left = {"pg_temp_1_2_7", "pg_temp_2_5_7", "pg_temp_3_1_7"}
     assert core.schemas.keys() == left
@@ -95,11 +101,17 @@ async def test_the_leader_of_the_rows_clears_up_for_a_node_that_does_not_come_ba
     assert core.schemas.keys() == left - {"pg_temp_2_5_7"}
 
 
+async def test_the_schemas_of_a_removed_node_go_at_once() -> None:
+    core: Any = Core([schema(9, 1), schema(10, 1)])
+    await OrphanedSchemas(core, lambda: {2, 3}, is_removed).drop()
+    assert [it.node for it in core.schemas.values()] == [10], "node 10 is newer than the list"
+
+
 async def test_what_cannot_go_holds_up_nothing_else() -> None:
     core: Any = Core([schema(1, life) for life in (1, 2, 3)])
     core.held = {"pg_temp_1_1_7"}
     with pytest.raises(NoLeader):
-        await OrphanedSchemas(core, lambda: {2, 3}).drop()
+        await OrphanedSchemas(core, lambda: {2, 3}, is_removed).drop()
     assert core.schemas.keys() == core.held
 
 
@@ -108,7 +120,7 @@ async def test_who_waits_hears_of_the_next_session_that_ends(
 ) -> None:
     del autojump_clock
     core: Any = Core([])
-    orphaned_schemas = OrphanedSchemas(core, frozenset)
+    orphaned_schemas = OrphanedSchemas(core, frozenset, is_removed)
     orphaned_schemas.has_more()
     await orphaned_schemas.wait()
     await orphaned_schemas.drop()

@@ -47,7 +47,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
     left, allocated = events.TablesLeft(), events.ShardsAllocated()
     all_of_them = Events(
         listeners(told),
-        who("links", "came", "went"),
+        who("links", "came", "went", "heard"),
         who("decisions", "wanted", "gone"),
         who("elections", "due"),
         who("control", "received"),
@@ -65,7 +65,6 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
     wants = events.SessionWants(3, PlanWanted(1, b""))
     first = events.FirstHeard(7, "1.2.3.4:5", None, b"m")
     concerned = [
-        ("control", events.ControlReceived(2, b"m")),
         ("links", events.LinkUp(2, b"n")),
         ("links", events.LinkDown(2, b"n", "why")),
         ("decisions", wants),
@@ -80,6 +79,9 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
     for _, event in concerned:
         all_of_them.take(event)
     assert told.did == concerned
+    told.did.clear()
+    all_of_them.take(message := events.ControlReceived(2, b"m"))
+    assert told.did == [("links", 2), ("control", message)]
     told.did.clear()
     for event in (
         events.ElectionDue((1, 2)),

@@ -32,6 +32,7 @@ class StubbornNode:
     id = 1
     cluster = 7
     members: ClassVar = {1: ("n1", "127.0.0.1:4"), 2: ("n2", "127.0.0.1:5")}
+    stored_nodes = charter = b""
     pending_ms = 0
     sql_held = 3
 
@@ -42,6 +43,8 @@ class StubbornNode:
 
     def group(self, _number: int) -> GroupStatus:
         return self.status()[0]
+
+    find_group = group
 
     def status(self) -> list[GroupStatus]:
         return [a_group(2, leader=2, term=5, commit=9, applied=8)]

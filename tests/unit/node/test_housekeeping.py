@@ -21,7 +21,8 @@ class Core:
     """A core that has the rows of nodes, and fails when it is told to."""
 
     id = 1
-    members: ClassVar = {1: ("n1", "p:1")}
+    members: ClassVar = {1: ("n1", "p:1"), 2: ("n2", "p:2")}
+    stored_nodes = charter = b""
 
     def __init__(self) -> None:
         self.error: PhantomError | None = None
@@ -31,7 +32,7 @@ class Core:
         await trio.lowlevel.checkpoint()
         if self.error is not None:
             raise self.error
-        return [[Row(cbor2.dumps([2, "n2", "peer:1", "pg:2", "admin:3"]), 1)]]
+        return [[], [Row(cbor2.dumps([2, "n2", "peer:1", "pg:2", "admin:3"]), 1)]]
 
     async def write_rows(self, _group: int, writes: list[Any]) -> int:
         await trio.lowlevel.checkpoint()
@@ -49,7 +50,7 @@ def core() -> Core:
 def keeper(core: Core) -> Housekeeper:
     node: Any = core
     own = Self(b"", "n1", Address("p", 1), Address("q", 2), Address("r", 3))
-    return Housekeeper(Membership(node, own), OrphanedSchemas(node, frozenset))
+    return Housekeeper(Membership(node, own), OrphanedSchemas(node, frozenset, bool))
 
 
 async def keep(house: Housekeeper, turns: float) -> None:

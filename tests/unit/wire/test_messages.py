@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from phantomdb.wire import messages
+from phantomdb.wire import membership, messages  # noqa: F401 - registers its messages
 from phantomdb.wire.messages import (
     Candidate,
     Form,
@@ -62,6 +62,10 @@ def test_tags_are_the_protocol() -> None:
         "DiskReport": 9,
         "NodeReport": 10,
         "HandOver": 11,
+        "Join": 30,
+        "Welcome": 31,
+        "NodeListUpdate": 32,
+        "Beacon": 33,
     }
 
 

@@ -1,0 +1,25 @@
+"""Measures for how long other nodes have been away, as far as this node was there to see it."""
+
+from collections.abc import Collection
+
+#: A longer gap between two checks resets all absences: this node may have been paused.
+LATE_S = 15.0
+
+
+class Absences:
+    """Tracks since when each node has been away without interruption."""
+
+    def __init__(self) -> None:
+        self._since: dict[int, float] = {}
+        self._looked = 0.0
+
+    def look(self, away: Collection[int], now: float) -> None:
+        """Record which nodes are away. Call this regularly."""
+        if now - self._looked > LATE_S:
+            self._since = {}
+        self._looked = now
+        self._since = {number: self._since.get(number, now) for number in away}
+
+    def away_s(self, number: int) -> float:
+        """Return for how long a node had been away at the last check; 0 if it was not."""
+        return self._looked - self._since.get(number, self._looked)

@@ -1,0 +1,1 @@
+"""How a new node gets into a cluster: discovery, its request, and a member's decision."""
