@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use phantom_base::sync::{Condvar, Mutex};
 use phantom_base::{Clock, Error, Nanos, Random, Spawner, sqlstate};
+use phantom_node::commit;
 use phantom_node::control;
 use phantom_node::core::NodeCore;
 use phantom_node::runtime::{Runtime, Waker};
@@ -363,7 +364,9 @@ impl Thread {
     fn tell(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
         let mut events = self.connections.take_events();
         events.extend(slow);
-        if self.pace.turned(now, moved, !events.is_empty()) {
+        let needs_status =
+            |it: &Event| !matches!(it, Event::Core(event) if commit::is_report(event));
+        if self.pace.turned(now, moved, events.iter().any(needs_status)) {
             self.show(now);
         }
         if events.is_empty() {

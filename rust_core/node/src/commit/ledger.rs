@@ -93,12 +93,17 @@ impl Ledger {
         self.is_aborted && self.may_abort()
     }
 
+    /// Whether no participant holds a prepared part, or ever will.
+    pub fn is_finished(&self) -> bool {
+        self.participants.values().all(|participant| participant.is_finished)
+    }
+
     /// Whether the outcomes may be dropped: no participant can still need to ask for them.
     pub fn may_forget(&self, now: Timestamp) -> bool {
         let Some(commit) = self.commit_timestamp() else { return false };
-        let is_finished = self.participants.values().all(|participant| participant.is_finished);
+
         let is_old = now.ms() >= commit.ms() + OUTCOME_KEPT_MS;
-        is_finished && (self.began.is_some() || is_old) || mutant!("forget_too_early")
+        self.is_finished() && (self.began.is_some() || is_old) || mutant!("forget_too_early")
     }
 }
 

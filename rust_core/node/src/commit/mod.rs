@@ -32,12 +32,20 @@ use crate::replication::entry::TxnId;
 const OPEN_NS: Nanos = 10_000_000_000;
 /// A lost reply is reported after this delay, which paces the retries.
 const RETRY_NS: Nanos = 20_000_000;
+/// Replies that nobody waits for are reported with the next event, or after this long.
+const IDLE_REPORT_NS: Nanos = 5_000_000;
 /// A prepared part is recovered once its vote is this old, in milliseconds.
 const RECOVER_AFTER_MS: u64 = 1_000;
 /// The time between two searches for records to recover.
 const SEARCH_EVERY_NS: Nanos = 250_000_000;
 /// No recovery begins while this many commits are open.
 const RECOVERIES_MAX: usize = 1_024;
+
+/// Whether an encoded event is the report of a commit, which the control plane handles without the node's status.
+pub fn is_report(event: &[u8]) -> bool {
+    let mut input = Decoder::new(event);
+    input.array().is_ok() && input.str().is_ok_and(|kind| kind == "commit")
+}
 
 /// A transaction to commit in several groups.
 pub struct Commit {
@@ -87,6 +95,8 @@ pub struct Commits {
     next: u64,
     /// When commits are reported to the coordinator.
     due: Set<(Nanos, u64)>,
+    /// Resolved commits that are not reported yet, and when that is due.
+    resolved: (Vec<u64>, Nanos),
     next_search: Nanos,
     answers: VecDeque<(Owner, News)>,
     events: Vec<Vec<u8>>,
@@ -101,6 +111,7 @@ impl Commits {
             open: Map::new(),
             next: 1,
             due: Set::new(),
+            resolved: (Vec::new(), 0),
             next_search: 0,
             answers: VecDeque::new(),
             events: Vec::new(),
@@ -190,11 +201,20 @@ impl Commits {
         if reply == "lost" {
             mark!("a_participants_reply_was_lost");
             self.due.insert((now + RETRY_NS, number));
+        } else if open.client.is_none() && open.ledger.is_finished() {
+            if self.resolved.0.is_empty() {
+                self.resolved.1 = now + IDLE_REPORT_NS;
+            }
+            self.resolved.0.push(number);
         } else if open.in_flight.is_empty()
             || !was_decided && open.is_decided()
             || open.is_aborting()
         {
             self.due.insert((now, number));
+            // The last vote is the commit, so the client need not wait for the coordinator.
+            if !open.is_strict && open.ledger.commit_timestamp().is_some() {
+                self.answer(number);
+            }
         }
     }
 
@@ -276,6 +296,9 @@ impl Commits {
     /// Reports replies, ends commits that have been open for too long, and begins recoveries.
     pub fn poll(&mut self, gateway: &mut Gateway, context: Context<'_>) {
         let now = context.now;
+        if now >= self.resolved.1 || self.due.first().is_some_and(|(at, _)| *at <= now) {
+            self.due.extend(self.resolved.0.drain(..).map(|number| (now, number)));
+        }
         while let Some((_, number)) = self.due.first().copied().filter(|(at, _)| *at <= now) {
             self.due.pop_first();
             if let Some(open) = self.open.get_mut(&number).filter(|it| !it.unreported.is_empty()) {
@@ -326,7 +349,10 @@ impl Commits {
         let due = self.due.first().map(|(at, _)| *at);
         let expires = self.open.first_key_value().map(|(_, open)| open.expires);
         let search = (!self.records.is_empty()).then_some(self.next_search);
-        [due, expires, search].into_iter().flatten().min()
+        [due, expires, search, self.resolved.0.first().map(|_| self.resolved.1)]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }
 

@@ -31,6 +31,9 @@ use crate::replication::entry::BoundTable;
 /// A shard is read from its leader if the local replica is still behind after this long.
 const REPLICA_WAIT_NS: Nanos = 1_000_000_000;
 
+/// An INSERT of this many rows does not look for its keys in remote shards, but leaves that to their leaders.
+const BULK_ROWS: usize = 32;
+
 /// The groups that a statement may read.
 pub fn groups_of(query: &Query) -> Set<GroupId> {
     let stored = query.planned.tables.iter().filter(|table| table.colocation != NOBODYS);
@@ -153,6 +156,7 @@ impl Fences {
         let (mut sets, mut newest_sets, mut check) = (Map::new(), Map::new(), None);
         let (at, mut fetcher) = (snapshot.unwrap_or(self.at), None::<Arc<Fetcher>>);
         let has_newest = snapshot.is_some() && query.planned.query.is_write();
+        let is_bulk = matches!(&query.planned.query.command, Command::Insert(it) if it.rows.len() >= BULK_ROWS);
         for group in groups_of(query) {
             let (overlay, intents) = query.written_in(group);
             let is_fenced = self.taken.contains_key(&group);
@@ -186,7 +190,7 @@ impl Fences {
             }
             let pages = Pages::new(fetcher.clone().expect("created above"), group, at, intents);
             let mut remote = RemoteStorage::new(set, pages, overlay, taken, snapshot.is_some());
-            if let Some(target) = query.planned.tables.first().filter(|_| !is_fenced) {
+            if let Some(target) = query.planned.tables.first().filter(|_| !is_fenced && is_bulk) {
                 remote.assume_empty(target);
             }
             if has_newest {

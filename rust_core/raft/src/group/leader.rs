@@ -231,7 +231,10 @@ impl Group {
         if let Role::Leader(leader) = &mut self.role {
             leader.followers = followers;
             let since = leader.news_at.filter(|at| now < *at);
-            leader.news_at = lags.then(|| since.unwrap_or(now + cx.limits.news_ns));
+            // Rounded down, so that the notices of many groups share a frame.
+            let due = now + cx.limits.news_ns;
+            let due = due - due % (cx.limits.news_ns / 2).max(1);
+            leader.news_at = lags.then(|| since.unwrap_or(due));
         }
     }
 
