@@ -12,7 +12,9 @@ import os
 import random
 import statistics
 import time
+import timeit
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 
@@ -36,6 +38,7 @@ SCALE = 1 if IS_TINY else 10
 FLIGHTS_MAX = 2_000 if IS_TINY else None
 SHARDS, IDLE_SHARDS = 32, 128
 LOCAL, DISTRIBUTED = "local", "distributed"
+GROUP_BY = "SELECT carrier, count(*), avg(arr_delay) FROM flights GROUP BY carrier"
 PGBENCH_COLUMNS = {"accounts": "aid", "branches": "bid", "tellers": "tid", "history": "aid"}
 
 
@@ -211,3 +214,26 @@ def test_copy(benchmark, peer, cluster):
     took = time_in_turns(benchmark, f"COPY of {count:,} flights", cases)
     report(benchmark, "local / postgres", took[LOCAL] / took[PEER], most=2)
     report(benchmark, "distributed / postgres", took[DISTRIBUTED] / took[PEER], most=2.5)
+
+
+def test_group_by(benchmark, peer, cluster):
+    endpoints = through(peer, cluster, leader=True)
+    rows = rows_of(FLIGHTS, FLIGHTS_MAX)
+    with ExitStack() as stack:
+        sessions = {name: stack.enter_context(connect(it)) for name, it in endpoints.items()}
+        for name, db in sessions.items():
+            db.execute("DROP TABLE IF EXISTS flights")
+            db.execute(FLIGHTS.create())
+            if name == DISTRIBUTED:
+                db.execute(FLIGHTS.distribute())
+            copy(db, FLIGHTS, rows)
+            db.execute("VACUUM ANALYZE flights")
+        answers = [sorted(db.execute(GROUP_BY)) for db in sessions.values()]
+        assert all(answer == answers[0] for answer in answers)
+
+        def median_ms(db) -> float:
+            return statistics.median(timeit.repeat(lambda: db.execute(GROUP_BY), number=1)) * 1e3
+
+        cases = {name: partial(median_ms, db) for name, db in sessions.items()}
+        took = time_in_turns(benchmark, "group by carrier", cases)
+    report(benchmark, "distributed / postgres", took[DISTRIBUTED] / took[PEER], most=0.6)

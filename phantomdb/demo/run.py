@@ -102,6 +102,8 @@ class Demo:
         Loader(cluster, output, self._clock).load(folder, oracle, checks, rows_max=plan.rows_max)
         output.heading("Shards")
         shards.show(cluster, checks, self._clock)
+        output.heading("A query runs on all nodes")
+        shards.show_plan(cluster, output)
         output.heading("Questions, with SQLite's answers beside")
         self._ask(cluster, oracle)
         if plan.has_trouble:

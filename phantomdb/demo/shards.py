@@ -1,10 +1,11 @@
-"""Shows which node leads which shards of the flights, and how many rows each node leads."""
+"""Shows which node leads which shards of the flights, how many rows that is, and one query plan."""
 
 from collections import defaultdict
 
 from phantomdb.base.world import Clock
 from phantomdb.client.processes import Cluster, Deadline
 from phantomdb.demo.check import Checks
+from phantomdb.demo.output import Output
 from phantomdb.demo.sessions import connect
 
 #: How long leaders may take to spread over all nodes.
@@ -23,6 +24,7 @@ _ROWS = """
 SELECT get_shard_id_for_distribution_column('flights', flight), sum(flights)::bigint
   FROM (SELECT flight, count(*) AS flights FROM flights GROUP BY flight) AS numbers
  GROUP BY 1"""
+_PLANNED = "SELECT name, avg(dep_delay) FROM flights JOIN airlines USING (carrier) GROUP BY name"
 
 
 def show(cluster: Cluster, checks: Checks, clock: Clock) -> None:
@@ -52,3 +54,13 @@ def show(cluster: Cluster, checks: Checks, clock: Clock) -> None:
     )
     detail = ", ".join(f"{name} {len(indexes[name])}" for name in names)
     checks.add("every node leads shards", holds=is_spread, detail=detail)
+
+
+def show_plan(cluster: Cluster, output: Output) -> None:
+    """Print how the nodes share one query."""
+    explain = f"EXPLAIN (ANALYZE, COSTS OFF) {_PLANNED}"
+    output.say(explain)
+    output.say("")
+    with connect(cluster.nodes[0].pg) as db:
+        for (line,) in db.execute(explain):
+            output.say(line)

@@ -1,9 +1,10 @@
-"""The distributed plan: fragments and where each runs.
+"""The route of a query: the group whose leader runs it if it needs no distributed plan.
 
 What a session sends to be planned is CBOR [format, catalog version, command, relations]:
-`relations` are [table oid, descriptor version, colocation set, storage id]; the bound query stays
-in Rust. A plan goes back as CBOR [format, catalog version, [[shards, output], ..]]. It is good for
-that version: the session keeps it, and asks again once the catalog has changed.
+`relations` are [table oid, descriptor version, colocation set, storage id]. A plan goes back as
+CBOR [format, catalog version, [[shards, output], ..]]. It is good for that version: the session
+keeps it, and asks again once the catalog has changed. If the session also wants the query cut into
+fragments, each message has one more field, with the bytes that `messages` reads and writes.
 """
 
 from dataclasses import dataclass
@@ -44,14 +45,16 @@ class Query:
     catalog_version: int
     command: Command
     relations: tuple[Relation, ...]
+    #: The input of the planner, if the query is to be cut into fragments.
+    facts: bytes | None = None
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Query":
         """Read what a session sends."""
-        format_, catalog_version, command, relations = cbor2.loads(encoded)
+        format_, catalog_version, command, relations, *facts = cbor2.loads(encoded)
         assert format_ == FORMAT, f"a query of format {format_}"
         used = tuple(Relation(*relation) for relation in relations)
-        return cls(catalog_version, Command(command), used)
+        return cls(catalog_version, Command(command), used, *facts)
 
 
 class Output(IntEnum):
@@ -80,10 +83,11 @@ class DistributedPlan:
     catalog_version: int
     fragments: tuple[Fragment, ...]
 
-    def encode(self) -> bytes:
-        """Write it for the session."""
+    def encode(self, distributed: bytes | None = None) -> bytes:
+        """Write it for the session, with the planner's output if there is one."""
         fragments = [[fragment.shards, int(fragment.output)] for fragment in self.fragments]
-        return cbor2.dumps([FORMAT, self.catalog_version, fragments])
+        rest = [] if distributed is None else [distributed]
+        return cbor2.dumps([FORMAT, self.catalog_version, fragments, *rest])
 
 
 class PlanError(NotSupported):

@@ -1,6 +1,6 @@
 """Route: all that a query touches is in one group, so the whole query is one fragment there.
 
-It is the only strategy so far: every table has one shard, in the first group of its colocation set.
+That holds for local and reference tables. A distributed table names the group of its descriptor.
 The system's relations are in no group: whoever runs a query makes their rows of the catalog.
 """
 

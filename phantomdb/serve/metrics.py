@@ -41,6 +41,7 @@ _GAUGES = {
     "open_intents": "Uncommitted entries of large transactions. They delay garbage collection.",
     "prepared_parts": "Unresolved parts of commits across shards. Each holds its locks.",
     "commit_outcomes": "Outcomes of commits across shards, kept until all shards know them.",
+    "fragments_running": "Fragments of other nodes' queries that are running on this node.",
     "flows": "Unfinished statements that this node has sent to leaders.",
     "catalog_version": "Log index of the newest catalog change applied on this node.",
 }
@@ -52,6 +53,8 @@ _COUNTERS = {
     "table_bytes_written": "Bytes written by flushes and compactions.",
     "stalls": "Writes that waited for a flush or compaction.",
     "statement_repeats": "Statements restarted because a row had changed.",
+    "query_plans": "Distributed plans that the planner made. A repeated statement needs none.",
+    "fragment_retries": "Fragments that a node lost or refused, and that were due to run again.",
     "commit_recoveries": "Commits across shards that this node took over from their coordinator.",
     "remote_shard_reads": "Requests for rows of shards that this node had no usable replica of.",
     "shard_deadlocks": "Deadlocks across shards that were broken at a leader on this node.",

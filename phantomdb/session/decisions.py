@@ -17,7 +17,7 @@ from phantomdb.catalog.distribution.tables import Distribute, ShardRequest
 from phantomdb.core import Node
 from phantomdb.core.events import SessionWants
 from phantomdb.core.session_events import PlanWanted, SchemaWanted
-from phantomdb.planning import route
+from phantomdb.planning import messages, route
 from phantomdb.planning.plan import Query
 from phantomdb.session.numbers import ObjectNumbers
 
@@ -26,6 +26,15 @@ logger = logging.getLogger(__name__)
 
 class Undecided(PhantomError, sqlstate="XX000"):
     """A decision met a mistake of ours; the log of the node has it."""
+
+
+def _distribute(facts: bytes) -> bytes:
+    try:
+        return messages.distribute(facts)
+    except Exception:
+        # A mistake in the planner costs speed, not the statement.
+        logger.exception("a query could not be planned")
+        return messages.spanning("the planner failed; see the node's log")
 
 
 class Decisions:
@@ -48,13 +57,16 @@ class Decisions:
             case SchemaWanted(number, change):
                 self._nursery.start_soon(self._change, event.session, number, change)
 
-    def _plan(self, session: int, event: int, query: bytes) -> None:
+    def _plan(self, session: int, event: int, encoded: bytes) -> None:
+        query = Query.decode(encoded)
         try:
-            plan = route.plan(Query.decode(query), self._node.groups)
+            plan = route.plan(query, self._node.groups)
         except PhantomError as error:
             self._node.fail_session(session, event, error)
         else:
-            self._node.plan_session(session, event, plan.encode())
+            self._node.plan_session(
+                session, event, plan.encode(query.facts and _distribute(query.facts))
+            )
 
     async def _change(self, session: int, event: int, encoded: bytes) -> None:
         try:

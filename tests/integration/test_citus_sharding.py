@@ -1,7 +1,7 @@
 """Acceptance: distributed and reference tables through Citus's functions, on three nodes.
 
 The names of classes and functions are fixed, for people select them. Tests that need vectors or
-moves of shards are absent, and no test looks at EXPLAIN. Times are recorded as properties of their
+moves of shards are absent. Times are recorded as properties of their
 tests, and never asserted.
 """
 
@@ -16,6 +16,7 @@ from kit.bank import Books, Tellers, audit, open_bank, wait_resolved
 from kit.cluster import running_cluster, wait_until
 from kit.databases import Database, fresh_database
 from kit.gauges import metric
+from kit.plans import placements, strategies
 from kit.spread import rows_by_shard, shard_of, wait_spread
 from psycopg import errors
 
@@ -171,6 +172,10 @@ class TestShardDistribution:
         record_property("join_s", time.monotonic() - began)
         assert found == sums((PLANS[namespace], amount) for namespace, _, _, amount in ENTRIES)
         assert rows(db, f"{join} WHERE namespace = %s GROUP BY plan", "tenant-7") == [(3, 321)]
+        [step] = placements(db, f"{join} GROUP BY plan", analyze=True)
+        assert (step["Split Tables"], step.get("Whole Tables")) == ("entries, tenants", None)
+        # No row moves for the join: each task sends at most one row for each plan.
+        assert all(node["Actual Rows"] <= 4 * node["Workers"] for node in step["Nodes"])
 
 
 class TestDistributedQueries:
@@ -231,6 +236,8 @@ class TestReferenceTablesForce:
         for db in sessions:
             assert rows(db, inner) == expected
             assert rows(db, outer) == [*expected, ("unused", 0)]
+            assert strategies(db, inner) == ["reference join, partial aggregate"]
+            assert strategies(db, outer) == ["gather rows"]
 
 
 class TestShardRebalancing:
@@ -307,7 +314,7 @@ class TestDistributedTransactions:
 
 class TestCitusPerformance:
     @pytest.mark.usefixtures("filled")
-    def test_parallel_query_execution(self, db, record_property):
+    def test_parallel_query_execution(self, steady_cluster, db, record_property):
         aggregate = """SELECT count(*), count(DISTINCT namespace), sum(amount), min(amount),
                        max(amount) FROM entries"""
         amounts = [amount for *_, amount in ENTRIES]
@@ -315,6 +322,12 @@ class TestCitusPerformance:
         found = rows(db, aggregate)
         record_property("aggregate_s", time.monotonic() - began)
         assert found == [(len(amounts), len(PLANS), sum(amounts), min(amounts), max(amounts))]
+        wait_spread(steady_cluster)
+        [step] = placements(db, aggregate, analyze=True)
+        nodes = step["Nodes"]
+        assert (step["Task Count"], len(nodes)) == (32, len(steady_cluster.nodes))
+        last_start = max(node["Actual Start Time"] for node in nodes)
+        assert last_start < min(node["Actual End Time"] for node in nodes)
 
 
 def fill_namespace(db, namespace, count):

@@ -17,5 +17,7 @@ def test_the_flights_are_distributed_and_every_sum_survives_a_kill(tmp_path):
     assert ["flights", "distributed", "flight", "32"] in lines
     assert ["airlines", "reference", "<none>", "1"] in lines
     assert "every node leads shards" in done.stdout
+    assert "Strategy: reference join, partial aggregate" in done.stdout
+    assert "Task Count: 32" in done.stdout
     assert "every sum was 100,000" in done.stdout
     assert "17 of 17 checks hold" in done.stdout

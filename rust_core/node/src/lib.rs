@@ -34,6 +34,7 @@
 /// 8192 writers hold schema keys in SHARE mode, so that LOCK TABLE can keep them out
 /// 16384 shard groups, and descriptors of distributed and reference tables
 /// 32768 the list of nodes, joins, changes of a group's members, and snapshots
+/// 65536 fragments of distributed plans
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -49,6 +50,7 @@ pub const FEATURES: u64 = 1
     | SAVEPOINTS
     | LSNS
     | TABLE_LOCKS
+    | FRAGMENTS
     | SHARDS
     | MEMBERS;
 
@@ -80,6 +82,8 @@ const LSNS: u64 = 4096;
 const TABLE_LOCKS: u64 = 8192;
 /// Feature bit: shard groups and distributed tables.
 const SHARDS: u64 = 16_384;
+/// Feature bit: a node runs fragments for other gateways.
+const FRAGMENTS: u64 = 65_536;
 /// Feature bit: nodes join and leave, and groups change their members.
 pub const MEMBERS: u64 = 32_768;
 

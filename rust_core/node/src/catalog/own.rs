@@ -87,6 +87,17 @@ impl Catalog {
         Ok(with_own(applied, changed, own))
     }
 
+    /// About how many rows each table has: by its statistics, or else by its size.
+    #[expect(clippy::cast_sign_loss, reason = "a count of rows is not negative")]
+    pub fn estimated_rows(&self, tables: &[Arc<Table>]) -> Vec<u64> {
+        const ROW_BYTES: u64 = 64;
+        let rows = |(table, known): (&Arc<Table>, Option<Known>)| match known {
+            Some(known) => known.rows as u64,
+            None => self.stored_bytes(table, table.storage_id) / ROW_BYTES,
+        };
+        tables.iter().zip(self.known(tables, &Overlay::default())).map(rows).collect()
+    }
+
     /// The statistics and sizes of a statement's tables, as seen by a transaction with the writes
     /// `own`.
     pub fn known(&self, tables: &[Arc<Table>], own: &Overlay) -> Vec<Option<Known>> {

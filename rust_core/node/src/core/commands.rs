@@ -42,6 +42,7 @@ impl NodeCore {
         let context =
             gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
         self.gateway.step(gateway::Input::PeerGone(peer), context);
+        self.spans.peer_gone(peer, &mut self.gateway, context);
     }
 
     /// Adopts a newer list of nodes, and returns the peers whose links the caller must close.

@@ -12,7 +12,7 @@ use crate::leader::work::{
     Work,
 };
 use crate::replication::entry::TxnId;
-use crate::span::Spanned;
+use crate::span::{Spanned, TaskId};
 
 /// The originator of a request. An owner has one flow at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +25,8 @@ pub enum Owner {
     Span(u64, GroupId),
     /// A commit across groups, and one of its participants.
     Commit(u64, GroupId),
+    /// A task of another gateway's statement.
+    Peer(NodeId, TaskId),
     /// A run that waits for remote shards, and one of its requests.
     Remote(u64, u64),
 }

@@ -43,7 +43,7 @@ use self::holders::Holder;
 pub use self::inputs::{
     Context, Effect, Input, Leaders, News, Owner, Part, Start, Transaction, Written,
 };
-pub use self::parts::Parts;
+pub use self::parts::{MESSAGE_BYTES_MAX, Parts};
 
 use crate::leader::unknown_outcome;
 use crate::leader::work::{FlowId, Fragment, ToLeader, Visit, Work};

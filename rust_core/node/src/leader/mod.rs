@@ -67,7 +67,7 @@ pub(crate) use commit::own_of;
 pub use commit::{ENTRY_BYTES_MAX, unknown_outcome};
 pub use free_space::{FullDisk, NoSpace};
 pub use inputs::{Context, Effect, Input, Refusal, Replica};
-pub(crate) use point::hidden_keys;
+pub(crate) use point::{hidden_keys, read_parameters, use_local_names};
 use shards::Shards;
 pub(crate) use shards::lost_registration;
 pub(crate) use shared::stale_schema;

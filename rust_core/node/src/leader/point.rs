@@ -25,6 +25,7 @@ use super::transactions::schema::{SchemaLocks, schema_key};
 use super::transactions::snapshots::StorageCheck;
 use super::work::{Call, Level, Query};
 use super::{Context, ENTRY_BYTES_MAX, GroupLeader, Replica, RequestId};
+use crate::catalog::Catalog;
 
 /// A point plan with its parameters and the keys that it touches.
 #[derive(Clone)]
@@ -198,7 +199,7 @@ pub(super) fn query_job(
     let mut eval = EvalContext { draws: Draws::of(&mut context.shared.random), ..eval };
     let database = eval.format.names.database();
     if matches!(call, Call::Remote { .. }) {
-        use_local_names(context, &mut eval, own)?;
+        use_local_names(&context.shared.catalog, &mut eval, own)?;
     }
     let Some(planned) = context.shared.planned(&call, own, database)? else { return Ok(None) };
     // A statement that scans locks its rows afterwards, but must see the rows of whoever holds its table.
@@ -264,10 +265,10 @@ pub(super) fn query_job(
 }
 
 /// Resolves the names of a remote query by this node's catalog: relation names are not sent.
-fn use_local_names(context: &Context<'_>, eval: &mut EvalContext, own: &Overlay) -> Result<()> {
+pub fn use_local_names(catalog: &Catalog, eval: &mut EvalContext, own: &Overlay) -> Result<()> {
     let database = eval.format.names.database();
     let (path, asker) = (eval.format.names.path().cloned(), eval.format.names.asker());
-    let catalog = context.shared.catalog.seen_by(own, database)?;
+    let catalog = catalog.seen_by(own, database)?;
     if database.is_some() {
         eval.database = catalog.database().name.as_str().into();
     }
@@ -546,7 +547,8 @@ impl GroupLeader {
     }
 }
 
-fn read_parameters(planned: &Planned, values: &[Option<Vec<u8>>]) -> Result<Vec<Datum>> {
+/// Decodes the parameters of a query from a peer.
+pub fn read_parameters(planned: &Planned, values: &[Option<Vec<u8>>]) -> Result<Vec<Datum>> {
     let types = &planned.query.parameters;
     if types.len() != values.len() {
         return Err(Error::internal("a fragment has other parameters than its query"));

@@ -97,6 +97,14 @@ impl Runtime {
         })
     }
 
+    /// How many SQL jobs can run at once. A simulation interleaves two.
+    pub fn sql_workers(&self) -> usize {
+        match &self.mode {
+            Mode::Threads(threads) => threads.sql_workers,
+            Mode::Inline(_) => 2,
+        }
+    }
+
     /// Whether `step` must be called.
     pub fn is_inline(&self) -> bool {
         matches!(self.mode, Mode::Inline(_))

@@ -68,6 +68,7 @@ impl Alive {
 pub struct Threads {
     pub(super) spawner: Arc<dyn Spawner>,
     alive: Arc<Alive>,
+    pub sql_workers: usize,
     sql: Arc<JobQueue>,
     parse: Arc<ParseQueue>,
     background: Arc<JobQueue>,
@@ -79,6 +80,7 @@ impl Threads {
         let threads = Self {
             spawner,
             alive: Arc::default(),
+            sql_workers: cores,
             sql: queue(),
             parse: Arc::default(),
             background: queue(),

@@ -125,6 +125,8 @@ pub struct Running {
     pub behind_key: Option<Box<Again>>,
     /// The locks that a LOCK TABLE still needs.
     pub table_locks: PendingLocks,
+    /// The query's distributed plan, if it runs by one.
+    pub plan: Option<Arc<crate::span::Plan>>,
 }
 
 impl Running {
@@ -152,6 +154,7 @@ impl Running {
             internal_requests: None,
             behind_key: None,
             table_locks: Vec::new(),
+            plan: None,
         }
     }
 

@@ -7,9 +7,11 @@
 //! statement  runs a query over several groups     snapshot  fences and opens the local replicas
 //! writes     takes its writes to their leaders    storage   the executor's view of them
 //! clock      gives snapshots their timestamps       remote    reads shards that are on other nodes
+//! fragments  runs parts of a query in parallel
 //! ```
 
 mod clock;
+mod fragments;
 mod remote;
 mod snapshot;
 mod statement;
@@ -30,6 +32,8 @@ use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, QueryMemory};
 
 use self::clock::{ClockRounds, Coverage};
+use self::fragments::{Fragments, TaskEvent};
+pub use self::fragments::{Plan, Pushdown, TaskId, encode_facts, is_fragment_message};
 use self::remote::Fetchers;
 pub use self::remote::RemoteReads;
 use self::statement::Statement;
@@ -70,6 +74,8 @@ pub struct Query {
     pub defers: bool,
     /// Its tables that others may have rewritten since the transaction's snapshot.
     pub changed_tables: Vec<Arc<Table>>,
+    /// Its distributed plan, of which `planned` is the gateway's part.
+    pub pushdown: Option<Pushdown>,
 }
 
 impl Query {
@@ -78,7 +84,8 @@ impl Query {
     }
 
     fn read_ts(&self) -> Option<Timestamp> {
-        self.caller.transaction.as_ref()?.read_ts
+        let served = self.pushdown.as_ref().and_then(Pushdown::read_ts);
+        served.or_else(|| self.caller.transaction.as_ref()?.read_ts)
     }
 
     /// The rows and the intents that its transaction has written in a group.
@@ -185,6 +192,7 @@ struct Queues {
     waiting: Map<u64, Wait>,
     stepped: Mailbox<(u64, Stepped)>,
     news: VecDeque<(Owner, News)>,
+    fragments: Fragments,
 }
 
 impl Flows<'_, '_> {
@@ -285,6 +293,7 @@ enum Event {
     Answer(GroupId, News),
     Stepped(Stepped),
     Credit(usize),
+    Task(TaskEvent),
     Failed(Error),
 }
 
@@ -297,6 +306,7 @@ impl Kind {
             (Self::Statement(it), Event::Answer(of, news)) => return it.answered(of, news, flows),
             (Self::Statement(it), Event::Stepped(stepped)) => return it.stepped(stepped, flows),
             (Self::Statement(it), Event::Credit(bytes)) => it.add_credit(bytes, flows),
+            (Self::Statement(it), Event::Task(event)) => it.on_task(event, flows),
             (Self::Snapshot, Event::Start) => flows.await_clock_round(),
             (Self::Snapshot, Event::Resume) => {
                 let at = flows.context.replication.clock_now();
@@ -358,6 +368,7 @@ impl Spans {
             waiting: Map::new(),
             stepped: runtime.mailbox(),
             news: VecDeque::new(),
+            fragments: Fragments::new(runtime),
         };
         let (jobs, by_owner, events) = (Map::new(), Map::new(), VecDeque::new());
         Self { intents_from_bytes, jobs, by_owner, next: 1, events, queues }
@@ -410,6 +421,7 @@ impl Spans {
         let (_, link) = self.jobs.remove(&id).expect("the caller has looked it up");
         self.by_owner.remove(&link.owner);
         self.queues.waiting.remove(&id);
+        self.queues.fragments.forget(id);
         for group in link.in_flight {
             gateway.step(Input::Cancel(Owner::Span(id, group)), context);
         }
@@ -427,7 +439,8 @@ impl Spans {
 
     /// Queues what workers, clock rounds and replicas have come to.
     pub fn poll(&mut self, replication: &mut Replication, now: Nanos) {
-        let Queues { rounds, waiting, stepped, .. } = &mut self.queues;
+        let Queues { rounds, waiting, stepped, fragments, .. } = &mut self.queues;
+        self.events.extend(fragments.poll(now).into_iter().map(|(id, it)| (id, Event::Task(it))));
         self.events.extend(stepped.take().into_iter().map(|(id, it)| (id, Event::Stepped(it))));
 
         waiting.retain(|id, wait| {
@@ -468,7 +481,7 @@ impl Spans {
             Wait::Replica(_, _, give_up) => Some(*give_up),
             Wait::Stamps => None,
         });
-        deadlines.min()
+        deadlines.chain(self.queues.fragments.next_deadline()).min()
     }
 
     /// Whether `step` or `next_news` has something to do.

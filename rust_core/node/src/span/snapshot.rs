@@ -38,7 +38,7 @@ const BULK_ROWS: usize = 32;
 pub fn groups_of(query: &Query) -> Set<GroupId> {
     let stored = query.planned.tables.iter().filter(|table| table.colocation != NOBODYS);
     let mut groups: Set<GroupId> =
-        stored.flat_map(|table| table.sets()).map(group_of_set).collect();
+        stored.flat_map(|table| table.read_sets()).map(group_of_set).collect();
     let is_analysis = matches!(query.planned.query.command, Command::Analyze(_));
     // That group has the statistics, the session's advisory locks and the former descriptors.
     if is_analysis || query.caller.held.is_some() || !query.changed_tables.is_empty() {
@@ -84,6 +84,11 @@ impl Fences {
     pub fn none(context: &mut Context<'_>) -> Self {
         let at = context.replication.clock_now();
         Self { at, missing: Map::new(), taken: Map::new(), answered: 0 }
+    }
+
+    /// The timestamp that was fenced.
+    pub fn at(&self) -> Timestamp {
+        self.at
     }
 
     /// Takes a leader's answer.
@@ -175,8 +180,9 @@ impl Fences {
                 }
                 let level = (snapshot.is_some(), None);
                 let mut local = GroupStorage::over(set, (seen, newest), taken, intents, level);
-                newest_sets.extend(local.take_newest().map(|it| (set, SetStorage::Local(it))));
-                sets.insert(set, SetStorage::Local(local));
+                newest_sets
+                    .extend(local.take_newest().map(|it| (set, SetStorage::Local(it.into()))));
+                sets.insert(set, SetStorage::Local(local.into()));
                 continue;
             }
             if !may_be_remote(group, context) {
@@ -203,13 +209,13 @@ impl Fences {
 }
 
 /// Checks that the fenced replicas have the tables that a statement was bound to. One commit
-/// changes a table in all of its shards, so the first one speaks for all.
+/// changes a table in all of its shards, so the first one that is read speaks for all.
 ///
 /// # Errors
 /// A stale schema: the session binds the statement again.
 pub fn check_schemas(query: &Query, context: &Context<'_>) -> Result<()> {
     for table in query.planned.tables.iter().filter(|table| table.colocation != NOBODYS) {
-        let set = table.sets().start;
+        let Some(set) = table.read_sets().next() else { continue };
         let (overlay, _) = query.written_in(group_of_set(set));
         let is_own = overlay.get(&schema_key_in(set, table.oid)).is_some();
         if !is_own && may_be_remote(group_of_set(set), context) {
@@ -227,12 +233,12 @@ fn may_be_remote(group: GroupId, context: &Context<'_>) -> bool {
     group > GroupId::ROWS && context.replication.named_by_all() & MEMBERS != 0
 }
 
-/// The tables whose first shard is this group, except those that the transaction has changed.
+/// The tables of which this group is the first shard read, except those that the transaction has changed.
 fn committed_tables(query: &Query, group: GroupId) -> Vec<BoundTable> {
     let (set, (overlay, _)) = (set_of_group(group), query.written_in(group));
     let tables = query.planned.tables.iter().filter(|table| {
         table.is_distributed()
-            && table.sets().start == set
+            && table.read_sets().next() == Some(set)
             && overlay.get(&schema_key_in(set, table.oid)).is_none()
     });
     tables.map(|table| BoundTable::of(table)).collect()
@@ -247,7 +253,7 @@ fn behind(group: GroupId) -> Error {
 fn fence_of(planned: &Planned, set: u32, at: Timestamp) -> Fence {
     let range = |relation: RelationId| (relation.prefix().to_vec(), relation.end().to_vec());
     let rows_of = |table: &Arc<Table>| {
-        let is_here = table.colocation != NOBODYS && table.sets().contains(&set);
+        let is_here = table.colocation != NOBODYS && table.reads_set(set);
         is_here.then(|| range(RelationId { set, number: table.storage_id }))
     };
     let mut reads: Set<KeyRange> = planned.tables.iter().filter_map(rows_of).collect();

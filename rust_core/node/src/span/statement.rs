@@ -14,9 +14,10 @@
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, mark, sqlstate};
 use phantom_sql::bound::Command;
-use phantom_sql::execute::{Finished, FragmentInput, RowWrite, Seen, concurrent_update};
+use phantom_sql::execute::{Finished, FragmentInput, RowWrite, Seen, Storage, concurrent_update};
 use phantom_types::{Draws, EvalContext, Meter, SequenceValues, Share, has_used_up_values};
 
+use super::fragments::{Gather, TaskEvent};
 use super::snapshot::{Fences, check_schemas, groups_of};
 use super::storage::ShardedStorage;
 use super::writes::{Applying, empty, locked_keys, split};
@@ -43,7 +44,7 @@ enum Stage {
     Fences(Fences),
     /// A worker.
     Working,
-    /// Its client, to take rows.
+    /// Its client, to take rows; or its fragments, to deliver some.
     Credit,
     /// The leaders of its writes. With the end of the run, if these writes are its last.
     Applying(Applying, Then, Option<Finished>),
@@ -56,6 +57,8 @@ enum Stage {
 struct Run {
     storage: Option<Arc<ShardedStorage>>,
     parked: Option<Box<Running>>,
+    /// The tasks of its fragments.
+    gather: Option<Box<Gather>>,
     /// Rows that may not leave before the run is final.
     held: Vec<Delivery>,
     held_bytes: usize,
@@ -90,6 +93,7 @@ pub struct Statement {
     first_flows: (FlowId, FlowId),
     /// Bytes of rows that may still be sent.
     credit: i64,
+    has_sent_rows: bool,
     is_cancelled: Arc<AtomicBool>,
 }
 
@@ -116,6 +120,7 @@ impl Statement {
             grants: Vec::new(),
             first_flows: (first_flow, first_flow),
             credit: CREDIT_BYTES,
+            has_sent_rows: false,
             is_cancelled: Arc::default(),
         }
     }
@@ -212,6 +217,7 @@ impl Statement {
             check_schemas(&self.query, flows.context)?;
         }
         let snapshot = self.query.read_ts().filter(|_| !self.is_unfenced);
+        let read_ts = snapshot.unwrap_or(fences.at());
         let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
         let node = &mut *flows.context.node;
         let draws = Draws::of(&mut node.random);
@@ -233,8 +239,14 @@ impl Statement {
         let storage = Arc::new(storage);
         self.run.storage = Some(Arc::clone(&storage));
         let cancelled = Arc::clone(&self.is_cancelled);
-        let running =
-            Running::spanning(input, storage.clone(), check, node.intents_from_bytes, cancelled);
+        let part_bytes = node.intents_from_bytes;
+        let mut rows: Arc<dyn Storage> = storage.clone();
+        if let Some(pushdown) = &self.query.pushdown {
+            let (gather, gathered) =
+                Gather::start((&self.query, pushdown), &input, (&storage, read_ts), flows);
+            (self.run.gather, rows) = (Some(Box::new(gather)), gathered);
+        }
+        let running = Running::spanning(input, rows, check, part_bytes, cancelled);
         flows.work(running, &storage);
         Ok(())
     }
@@ -298,8 +310,23 @@ impl Statement {
                 self.draw(flows);
                 Ok(())
             }
+            Err(_) if self.may_gather_again() => self.run_again(flows),
             Err(_) if self.is_unfenced => self.run_again(flows),
             Err(error) => Err(self.conflict_or(error)),
+        }
+    }
+
+    /// Whether the run has lost a node of its fragments, and the client has seen nothing of it.
+    fn may_gather_again(&mut self) -> bool {
+        let both = self.run.gather.as_ref().zip(self.query.pushdown.as_mut());
+        !self.has_sent_rows && both.is_some_and(|(gather, pushdown)| gather.prepare_retry(pushdown))
+    }
+
+    /// Takes an event of its fragments' tasks.
+    pub fn on_task(&mut self, event: TaskEvent, flows: &mut Flows<'_, '_>) {
+        if let Some(gather) = &mut self.run.gather {
+            gather.on_event(event, flows);
+            self.add_credit(0, flows);
         }
     }
 
@@ -329,6 +356,7 @@ impl Statement {
                 }
             } else {
                 self.credit = self.credit.saturating_sub_unsigned(bytes as u64);
+                self.has_sent_rows = true;
                 flows.tell(News::Rows(delivery));
             }
         }
@@ -340,7 +368,11 @@ impl Statement {
     /// Its client has taken this many bytes of rows.
     pub fn add_credit(&mut self, bytes: usize, flows: &mut Flows<'_, '_>) {
         self.credit = self.credit.saturating_add_unsigned(bytes as u64);
-        if self.credit > 0 && matches!(self.stage, Stage::Credit) {
+        let is_starved = self.run.gather.as_mut().is_some_and(|gather| {
+            gather.return_credit(flows);
+            gather.is_starved()
+        });
+        if self.credit > 0 && !is_starved && matches!(self.stage, Stage::Credit) {
             self.next_step(flows);
         }
     }
@@ -516,6 +548,9 @@ impl Statement {
 
     fn end(&mut self, finished: Finished, flows: &mut Flows<'_, '_>) {
         let run = std::mem::take(&mut self.run);
+        if let Some(gather) = &run.gather {
+            gather.finish(flows.job.owner);
+        }
         for rows in run.held {
             flows.tell(News::Rows(rows));
         }

@@ -19,7 +19,7 @@ use crate::runtime::{Runtime, Steps};
 /// The rows of one set.
 pub enum SetStorage {
     /// Read from this node's replica.
-    Local(GroupStorage),
+    Local(Arc<GroupStorage>),
     /// Fetched from the leader.
     Remote(RemoteStorage),
 }
@@ -27,7 +27,7 @@ pub enum SetStorage {
 impl SetStorage {
     fn rows(&self) -> &dyn Storage {
         match self {
-            Self::Local(local) => local,
+            Self::Local(local) => &**local,
             Self::Remote(remote) => remote,
         }
     }
@@ -51,6 +51,18 @@ impl ShardedStorage {
     ) -> Self {
         let newest = (!newest.is_empty()).then(|| Box::new(Self::new(newest, Map::new(), None)));
         Self { sets, newest, fetcher }
+    }
+
+    /// The same rows for another reader that runs at the same time. Remote reads serve one at a time.
+    pub fn fork(self: &Arc<Self>) -> Arc<Self> {
+        let Some(fetcher) = self.fetcher.as_deref().map(Fetcher::fork) else {
+            return Arc::clone(self);
+        };
+        let fork = |(set, storage): (&u32, &SetStorage)| match storage {
+            SetStorage::Local(local) => (*set, SetStorage::Local(Arc::clone(local))),
+            SetStorage::Remote(remote) => (*set, SetStorage::Remote(remote.fork(&fetcher))),
+        };
+        Arc::new(Self::new(self.sets.iter().map(fork).collect(), Map::new(), Some(fetcher)))
     }
 
     /// Gives the SQL workers steps that read this storage. They may pause for remote shards.
@@ -78,7 +90,8 @@ impl ShardedStorage {
         })
     }
 
-    fn of_set(&self, table: &Table, set: u32) -> Result<&dyn Storage> {
+    /// The rows of one set.
+    pub(super) fn of_set(&self, table: &Table, set: u32) -> Result<&dyn Storage> {
         let unfenced = || Error::internal(format!("set {set} of {} is not fenced", table.name));
         self.sets.get(&set).map(SetStorage::rows).ok_or_else(unfenced)
     }
@@ -103,6 +116,7 @@ impl ShardedStorage {
         }
         let mut heads = BinaryHeap::with_capacity(sets.len());
         // All are opened before the first is read, so that remote shards answer side by side.
+        let sets = sets.filter(|set| table.reads_set(*set));
         for source in sets.map(open).collect::<Result<Vec<_>>>()? {
             let (key, bytes, version) = (Vec::new(), Vec::new(), Timestamp::MIN);
             let mut head = Box::new(Head { source, is_backward, key, bytes, version });

@@ -239,6 +239,11 @@ pub struct Aggregate {
     pub phase: Phase,
 }
 
+/// The OIDs of the aggregates whose value shows the order of their rows.
+pub fn listing_aggregates() -> impl Iterator<Item = u32> {
+    phantom_agg::AGGREGATES.iter().filter(|it| it.function.shows_order()).map(|it| it.oid)
+}
+
 /// One output column.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Target {

@@ -20,6 +20,7 @@ use crate::system::{NOBODYS, SystemRows};
 const RESULT_BYTES: usize = 256 << 10;
 
 /// What a fragment is made of.
+#[derive(Clone)]
 pub struct FragmentInput {
     /// The query.
     pub query: Arc<Query>,
@@ -225,7 +226,8 @@ impl Fragment {
             Progress::Yield => Ok(Step::Yield),
             Progress::Batch(batch) => {
                 self.returned += batch.rows() as u64;
-                let batch = if self.analyzed.is_some() { batch } else { self.shown(batch) };
+                let is_plan = self.analyzed.as_ref().is_some_and(|it| it.is_told);
+                let batch = if is_plan { batch } else { self.shown(batch) };
                 self.pending = Some((batch, 0));
                 let part = self.next_part();
                 self.reserve_pending().inspect_err(|_| self.has_ended = true)?;

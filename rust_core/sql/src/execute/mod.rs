@@ -27,7 +27,7 @@ pub(crate) use check::check_row;
 pub use explain::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use fragment::{Finished, Fragment, FragmentInput, Step};
 pub use op::{Exchange, Gathered};
-pub(crate) use program::same_keys;
+pub use program::same_keys;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Timestamp, sqlstate};

@@ -20,6 +20,7 @@ use crate::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
 use crate::leader::{self, Input, RequestId, Turn};
 use crate::link::STREAM_BULK;
 use crate::replication::{Received, Refused};
+use crate::span::is_fragment_message;
 
 impl NodeCore {
     /// Executes all pending effects; returns whether there were any.
@@ -114,6 +115,7 @@ impl NodeCore {
             }
             Owner::Control(token) => self.control_news(token, news),
             Owner::Span(job, group) => self.spans.answered(job, group, news),
+            Owner::Peer(peer, task) => self.spans.reply_to_peer(peer, task, news),
             Owner::Commit(number, group) => self.commits.reply(number, group, news, now),
             Owner::Remote(run, request) => {
                 self.remote_reads.answered((run, request), news, &self.runtime)
@@ -210,6 +212,8 @@ impl NodeCore {
             self.disconnected(from);
         } else if let Some(round) = envelope::decode_round(whole) {
             self.on_clock_round(from, section, round);
+        } else if is_fragment_message(whole) {
+            self.on_fragment_message(from, section, whole);
         } else if let Some(announcement) = whole.strip_prefix(&[envelope::ANNOUNCEMENT]) {
             if self.on_announcement(from, announcement).is_err() {
                 self.disconnected(from);

@@ -39,6 +39,11 @@ impl NodeCore {
                 self.parts.push(peer, Section::Requests, None, &envelope::encode_round(round));
             }
         }
+        for (peer, section, message) in self.spans.take_fragment_messages() {
+            if self.replication.is_connected(peer) {
+                self.parts.push(peer, section, self.envelope_stamp(), &message);
+            }
+        }
         self.pending.events.extend(self.commits.take_events());
         if self.leaders.take_long_wait() {
             self.on_long_wait();
@@ -66,6 +71,26 @@ impl NodeCore {
         } else if self.replication.is_settled() {
             let stamp = Some(self.replication.clock_now());
             self.parts.push(peer, Section::Replies, stamp, &envelope::encode_round(round));
+        }
+    }
+
+    /// Takes a peer's request to run a fragment, or its reply to one of this node.
+    pub(super) fn on_fragment_message(&mut self, peer: NodeId, section: Section, content: &[u8]) {
+        let context =
+            gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
+        let read = if section == Section::Requests {
+            self.spans.on_fragment_request(
+                (peer, content),
+                &self.catalog,
+                &mut self.gateway,
+                context,
+            )
+        } else {
+            self.spans.on_fragment_reply(content)
+        };
+        if read.is_err() {
+            phantom_base::mark!("a_message_of_a_fragment_did_not_decode");
+            self.disconnected(peer);
         }
     }
 

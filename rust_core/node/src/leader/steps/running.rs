@@ -9,7 +9,7 @@ use crate::leader::rows::rows_for;
 use crate::leader::transactions::snapshots::StorageCheck;
 use crate::leader::turns::cancelled;
 use crate::leader::work::Rows;
-use phantom_sql::execute::Storage;
+use phantom_sql::execute::{Exchange, Storage};
 
 /// The size of one part of a statement's writes, in bytes. The node's thread can lock and validate that
 /// much in a few milliseconds.
@@ -109,6 +109,10 @@ impl Running {
             Step::Yield if fragment.written_bytes() > self.intents_from_bytes => {
                 self.writes = fragment.take_writes().into_iter();
                 self.next_part()
+            }
+            // The node's thread parks it until its fragments deliver.
+            Step::Yield if self.storage.exchange().is_some_and(Exchange::is_starved) => {
+                Some(Progress::Rows(Vec::new()))
             }
             Step::Yield => None,
             Step::Done(mut finished) => {

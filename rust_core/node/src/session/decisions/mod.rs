@@ -40,8 +40,8 @@ pub struct SessionEvent {
 
 /// A decision of the control plane.
 pub enum Answer {
-    /// The route of a query.
-    Plan(Route),
+    /// The route of a query, and its distributed plan if that was requested.
+    Plan(Route, Option<Vec<u8>>),
     /// The new descriptors of changed objects (`None` if dropped), and notices for the client.
     Change(OwnObjects, Vec<Error>),
     /// The request was refused.
@@ -56,7 +56,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
     let mut input = Decoder::new(bytes);
     input.array()?;
     Ok(match input.u8()? {
-        0 => Answer::Plan(decode_plan(input.bytes()?)?),
+        0 => decode_plan(input.bytes()?)?,
         1 => {
             let mut objects = Vec::new();
             for _ in 0..input.array()?.unwrap_or(0) {
@@ -78,10 +78,10 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
     })
 }
 
-/// [format, catalog version, [[group, output]]]
-fn decode_plan(bytes: &[u8]) -> Result<Route, minicbor::decode::Error> {
+/// [format, catalog version, [[group, output]]], then the bytes of a distributed plan
+fn decode_plan(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
     let mut input = Decoder::new(bytes);
-    input.array()?;
+    let has_plan = input.array()? == Some(4);
     let format = input.u32()?;
     let catalog_version = input.u64()?;
     let fragments = input.array()?.unwrap_or(0);
@@ -91,7 +91,9 @@ fn decode_plan(bytes: &[u8]) -> Result<Route, minicbor::decode::Error> {
     }
     input.array()?;
     let group = GroupId(input.u64()?);
-    Ok(Route { catalog_version, group: (group != HERE).then_some(group) })
+    input.skip()?;
+    let plan = has_plan.then(|| input.bytes().map(<[u8]>::to_vec)).transpose()?;
+    Ok(Answer::Plan(Route { catalog_version, group: (group != HERE).then_some(group) }, plan))
 }
 
 fn decode_object(
@@ -121,8 +123,9 @@ pub(super) const WRITES: &str = "a Vec takes every write";
 
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
 
-/// [format, catalog version, command, [[oid, version, colocation set, storage id]..]]
-pub fn encode_query(planned: &Planned, catalog_version: u64) -> Vec<u8> {
+/// [format, catalog version, command, [[oid, version, colocation set, storage id]..]], then the
+/// bytes of the planner's facts if a distributed plan is wanted
+pub fn encode_query(planned: &Planned, catalog_version: u64, facts: Option<&[u8]>) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
     let command = match planned.query.command {
@@ -134,7 +137,8 @@ pub fn encode_query(planned: &Planned, catalog_version: u64) -> Vec<u8> {
         Command::Delete => 3,
     };
     let mut write = || -> Written {
-        out.array(4)?.u32(PLAN_FORMAT)?.u64(catalog_version)?.u8(command)?;
+        out.array(4 + u64::from(facts.is_some()))?;
+        out.u32(PLAN_FORMAT)?.u64(catalog_version)?.u8(command)?;
         // A view over system relations alone is evaluated where those are, so it is not listed.
         let reads_systems = planned.tables.iter().any(|table| table.colocation == NOBODYS);
         let is_read = |table: &&Arc<Table>| !reads_systems || table.view.is_none();
@@ -144,7 +148,7 @@ pub fn encode_query(planned: &Planned, catalog_version: u64) -> Vec<u8> {
             out.array(4)?.u32(table.oid)?.u32(table.version)?;
             out.u32(table.colocation)?.u32(table.storage_id)?;
         }
-        Ok(())
+        facts.map_or(Ok(()), |facts| out.bytes(facts).map(drop))
     };
     write().expect(WRITES);
     bytes

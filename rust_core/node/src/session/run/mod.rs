@@ -4,11 +4,13 @@
 //! ```text
 //! here     queries that read no stored row     news         delivery of rows and outcomes to sessions
 //! placing  one group or several for a query    shard_views  the live relations of Citus
+//! planning distributed plans
 //! ```
 
 mod here;
 mod news;
 mod placing;
+mod planning;
 mod shard_views;
 
 use phantom_base::sync::Arc;
@@ -138,6 +140,9 @@ impl Sessions {
         planned: &Arc<Planned>,
         parameters: &[Datum],
     ) {
+        if self.begin_planned(below, id, planned) {
+            return;
+        }
         let is_analysis = matches!(planned.query.command, Command::Analyze(_));
         let reads_nothing = planned.tables.is_empty() && planned.sequences.is_empty();
         match &planned.point {
@@ -205,7 +210,7 @@ impl Sessions {
                 } else {
                     let session = self.live.get_mut(&id).expect("it has just asked");
                     session.timing.wait(below.now, Some(Wait::Decision));
-                    self.ask(id, "plan", encode_query(planned, catalog_version));
+                    self.ask(id, "plan", encode_query(planned, catalog_version, None));
                 }
             }
         }
@@ -277,6 +282,8 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
         let planned = running.query().expect("it is a query");
+        let explained = planned.explained.as_ref().filter(|_| running.plan.is_some());
+        let planned = explained.unwrap_or(planned);
         if let Some(table) = planned.tables.iter().find(|table| is_live(table)) {
             let error = Error::unsupported(format!("{} beside other tables", table.name));
             return self.fail_running(below, id, error);
@@ -340,7 +347,8 @@ impl Sessions {
         let answer = decode_answer(outcome)
             .map_err(|error| Error::internal(format!("an answer of the control plane: {error}")))?;
         match answer {
-            Answer::Plan(route) => {
+            Answer::Plan(route, Some(plan)) => self.on_plan(below, id, route, &plan),
+            Answer::Plan(route, None) => {
                 if let Some(planned) = session.running.as_ref().and_then(Running::query) {
                     self.routes.keep(planned.hash, route);
                 }

@@ -4,8 +4,8 @@
 //! control plane. Shard leaders know nothing of sequences, advisory locks or uncommitted
 //! descriptors, so a statement that needs any of those spans, like all other statements.
 
-use phantom_base::GroupId;
 use phantom_base::sync::Arc;
+use phantom_base::{GroupId, Set};
 use phantom_sql::bound::Command;
 use phantom_sql::catalog::Table;
 use phantom_sql::statement::Planned;
@@ -18,7 +18,7 @@ use crate::leader::work::{Call, Query, Work};
 use crate::session::slow::Wait;
 use crate::session::transaction::Snapshot;
 use crate::session::{Below, SessionId, Sessions};
-use crate::span::{self, Caller, Request};
+use crate::span::{self, Caller, Plan, Pushdown, Request};
 
 /// An older snapshot, in milliseconds, is read on this node: other nodes keep no versions for it.
 const SNAPSHOT_YOUNG_MS: u64 = 20_000;
@@ -36,6 +36,9 @@ impl Sessions {
     ) -> Option<GroupId> {
         let Call::Local { planned, parameters } = &query.call else { return Some(group) };
         let session = self.live.get(&id).expect("its statement runs");
+        if session.running.as_ref().is_some_and(|running| running.plan.is_some()) {
+            return None;
+        }
         let transaction = session.transaction.as_deref();
         let snapshot = transaction.and_then(|transaction| transaction.snapshot.as_ref());
         let is_old = snapshot.is_some_and(|snapshot| {
@@ -61,7 +64,8 @@ impl Sessions {
             unreachable!("a session runs what was bound here")
         };
         let session = self.live.get(&id).expect("its statement runs");
-        let defers = session.running.as_ref().expect("its statement runs").is_part;
+        let running = session.running.as_ref().expect("its statement runs");
+        let (defers, plan) = (running.is_part, running.plan.clone());
         if planned.takes_locks() {
             self.begin_implicit_transaction(below, id);
         }
@@ -75,8 +79,16 @@ impl Sessions {
             applied.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id).cloned()
         });
         let changed_tables = committed.collect();
+        let eval = query.eval;
+        let narrowed = match &plan {
+            Some(plan) => Some(plan.bind(&planned, &parameters, &eval)),
+            None => pruned_by_keys(&planned, &parameters, &eval),
+        };
+        // Only a query with a plan gets the storage that knows narrowed tables.
+        let plan = plan.or_else(|| narrowed.is_some().then(|| Arc::new(Plan::spanning(""))));
+        let (planned, pushdown) = (narrowed.map_or(planned, Arc::new), plan.map(Pushdown::new));
         let query =
-            span::Query { caller, planned, parameters, eval: query.eval, defers, changed_tables };
+            span::Query { caller, planned, parameters, eval, defers, changed_tables, pushdown };
         self.submit_job(below, id, Request::Query(Box::new(query)));
     }
 
@@ -167,4 +179,20 @@ fn only_set(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Opti
     let is_here = |table: &Arc<Table>| table.is_distributed() && table.sets().contains(&set);
     let is_only = sets.all(|other| other == set) && planned.tables.iter().all(is_here);
     (is_only && !eval.meter.ran_out()).then_some(set)
+}
+
+/// A read by key with its table narrowed to the shards of its keys, so that no others are fenced.
+fn pruned_by_keys(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Option<Planned> {
+    let point = planned.point.as_ref().filter(|_| !planned.takes_locks())?;
+    let [table] = planned.tables.as_slice() else { return None };
+    if !table.is_distributed() || !planned.sequences.is_empty() || planned.query.draws() {
+        return None;
+    }
+    let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
+    let touched = point.run(parameters, &eval).touches(&[], false).ok()?;
+    let places = point.places(&touched);
+    let sets = places.map(|(of, key, _)| (of.oid == table.oid).then(|| table.set_of(key)));
+    let sets = sets.collect::<Option<Set<u32>>>().filter(|sets| !sets.is_empty())?;
+    let tables = vec![Arc::new(table.narrowed(|set| sets.contains(&set)))];
+    (!eval.meter.ran_out()).then(|| Planned { tables, ..planned.clone() })
 }

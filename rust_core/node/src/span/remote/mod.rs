@@ -46,7 +46,7 @@ impl Fetchers {
     /// A fetcher for one run of a statement, which keeps its snapshot registered.
     pub fn create(&self, reading: Reading) -> Arc<Fetcher> {
         let (queued, pauser) = Default::default();
-        Arc::new(Fetcher { node: self.clone(), queued, pauser, _reading: reading })
+        Arc::new(Fetcher { node: self.clone(), queued, pauser, reading: Arc::new(reading) })
     }
 }
 
@@ -56,10 +56,17 @@ pub struct Fetcher {
     queued: Mutex<Vec<(GroupId, ShardRead, Slot)>>,
     /// Of the coroutine that runs the statement now.
     pauser: Mutex<Option<Pauser>>,
-    _reading: Reading,
+    reading: Arc<Reading>,
 }
 
 impl Fetcher {
+    /// A fetcher for another reader of the same snapshot.
+    pub fn fork(&self) -> Arc<Self> {
+        let (queued, pauser) = Default::default();
+        let (node, reading) = (self.node.clone(), Arc::clone(&self.reading));
+        Arc::new(Self { node, queued, pauser, reading })
+    }
+
     /// Queues a request. It is sent, with all others, when the run next waits.
     fn request(&self, group: GroupId, read: ShardRead) -> Slot {
         let slot = Slot::default();

@@ -79,6 +79,11 @@ impl Pages {
         Self { at, sight, ..Self::new(fetcher, self.group, self.snapshot, intents) }
     }
 
+    /// The same rows, read through another fetcher.
+    pub(super) fn fork(&self, fetcher: &Arc<Fetcher>) -> Self {
+        Self { fetcher: Arc::clone(fetcher), ..self.at(self.at) }
+    }
+
     pub(super) fn intents(&self) -> &[u64] {
         &self.intents
     }

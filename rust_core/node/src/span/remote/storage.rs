@@ -9,7 +9,7 @@ use phantom_sql::catalog::Table;
 use phantom_sql::execute::{Fetch, KeySpan, RowSource, ScannedRow, Storage, StoredRow};
 
 use super::pages::{Page, Pages, Wanted, key_after};
-use super::unexpected_reply;
+use super::{Fetcher, unexpected_reply};
 use crate::catalog::schema_value;
 use crate::leader::work::{KeyRange, PageRow, ReadKind, ShardReply};
 use crate::leader::{TakenRows, mode_of, schema_key_in, whole_span};
@@ -45,6 +45,12 @@ impl RemoteStorage {
     pub fn assume_empty(&mut self, table: &Table) {
         self.assumed_empty.push(table.storage_id);
         self.assumed_empty.extend(table.indexes.iter().map(|index| index.storage_id));
+    }
+
+    /// The same rows for a reader that locks nothing, through another fetcher.
+    pub fn fork(&self, fetcher: &Arc<Fetcher>) -> Self {
+        let (pages, overlay) = (self.pages.fork(fetcher), Arc::clone(&self.overlay));
+        Self::new(self.set, pages, overlay, TakenRows::new(), self.is_snapshot)
     }
 
     /// The newest rows beside this snapshot.

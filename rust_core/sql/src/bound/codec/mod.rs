@@ -29,7 +29,7 @@ mod writer;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
 
-use super::Query;
+use super::{Expr, Query};
 use reader::Reader;
 use writer::Writer;
 
@@ -52,6 +52,15 @@ pub fn decode(bytes: &[u8]) -> Result<Query, Error> {
     reader.query().map_err(|error| {
         Error::new(sqlstate::INTERNAL_ERROR, format!("fragment does not decode: {error}"))
     })
+}
+
+/// Reads the CBOR form of one expression.
+///
+/// # Errors
+/// `XX000` for bytes that are no expression.
+pub fn decode_expr(bytes: &[u8]) -> Result<Expr, Error> {
+    let expr = Reader { input: Decoder::new(bytes), depth: 0 }.expr();
+    expr.map_err(|error| Error::internal(format!("an expression does not decode: {error}")))
 }
 
 mod tag {

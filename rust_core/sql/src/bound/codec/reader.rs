@@ -406,7 +406,7 @@ impl Reader<'_> {
         self.expr().map(Box::new)
     }
 
-    fn expr(&mut self) -> Read<Expr> {
+    pub fn expr(&mut self) -> Read<Expr> {
         self.deeper(|r| {
             let fields = r.count()?;
             let tag = r.input.u8()?;

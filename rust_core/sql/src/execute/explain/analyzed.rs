@@ -25,7 +25,8 @@ pub(in crate::execute) struct Analyzed {
     watch: Watch,
     began_ns: Nanos,
     planned_ns: Nanos,
-    is_told: bool,
+    /// Whether it has returned its plan.
+    pub is_told: bool,
 }
 
 impl Analyzed {

@@ -3,7 +3,7 @@
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Clock, Map, Nanos, Result};
 
-use super::{Operator, Progress, StepContext};
+use super::{Exchange, Operator, Progress, StepContext};
 
 /// Which step of a query an operator is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,12 +77,14 @@ pub(in crate::execute) struct Watch {
     has_rows: bool,
     /// Rows left out that were counted.
     removed: u64,
+    /// Since when it has waited for the rows of a fragment. That time counts as its own.
+    starved_at: Option<Nanos>,
 }
 
 impl Watch {
     /// Of one run of an operator.
     pub fn new(step: (u32, Role), counts: Counts) -> Self {
-        Self { step, counts, has_begun: false, has_rows: false, removed: 0 }
+        Self { step, counts, has_begun: false, has_rows: false, removed: 0, starved_at: None }
     }
 
     /// Has the operator work on.
@@ -94,9 +96,12 @@ impl Watch {
         operator: &mut dyn Operator,
         cx: &mut StepContext<'_>,
     ) -> Result<Progress> {
-        let start = self.counts.now_ns();
+        let start = self.starved_at.take().unwrap_or_else(|| self.counts.now_ns());
         let progress = operator.step(cx)?;
         let took = self.counts.now_ns() - start;
+        let is_starved = cx.storage.exchange().is_some_and(Exchange::is_starved);
+        self.starved_at =
+            (is_starved && matches!(progress, Progress::Yield)).then_some(start + took);
         let removed = operator.removed();
         let mut counts = self.counts.of.lock();
         let count = counts.entry(self.step).or_default();

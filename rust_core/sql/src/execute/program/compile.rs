@@ -86,7 +86,7 @@ pub(in crate::execute) fn same_form(a: TypeId, b: TypeId) -> bool {
 }
 
 /// Whether equal values of both types have equal keys.
-pub(crate) fn same_keys(a: TypeId, b: TypeId) -> bool {
+pub fn same_keys(a: TypeId, b: TypeId) -> bool {
     same_form(a, b) || (a.is_integer() && b.is_integer()) || (a.is_float() && b.is_float())
 }
 

@@ -19,7 +19,7 @@ mod shape;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use compile::same_keys;
+pub use compile::same_keys;
 pub(super) use compile::{Compiler, is_equality, same_form};
 pub(super) use shape::{Shape, Source};
 

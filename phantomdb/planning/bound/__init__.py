@@ -1,0 +1,1 @@
+"""Bound queries as the planner sees them: their trees, and their encoding."""

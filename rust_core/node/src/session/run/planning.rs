@@ -1,0 +1,147 @@
+//! Obtains the distributed plan of a query, from the cache or from the control plane.
+//!
+//! The planner sees queries that only read stored rows, if they have a distributed table or a large
+//! local one. A query of local tables uses its plan only to run on several workers.
+
+use phantom_base::sync::Arc;
+use phantom_sql::settings::Freshness;
+use phantom_sql::statement::Planned;
+use phantom_sql::system::NOBODYS;
+
+use super::placing::is_distributed;
+use crate::FRAGMENTS;
+use crate::session::decisions::encode_query;
+use crate::session::decisions::routes::Route;
+use crate::session::slow::Wait;
+use crate::session::state::Running;
+use crate::session::{Below, SessionId, Sessions};
+use crate::span::{Plan, encode_facts};
+
+/// Local tables with fewer rows are not worth several workers.
+const PARALLEL_ROWS_MIN: u64 = 50_000;
+/// A query with a larger tree is not planned: that would hold up the control plane.
+const TREE_BYTES_MAX: usize = 64 << 10;
+
+/// The query of a statement that the planner may see: its own, or the one that it explains.
+fn plannable(planned: &Arc<Planned>) -> Option<&Arc<Planned>> {
+    let query = planned.explained.as_ref().unwrap_or(planned);
+    let only_reads_rows = !query.takes_locks()
+        && query.sequences.is_empty()
+        && !query.asks.catalog
+        && !query.signals_sessions
+        && query.tables.iter().all(|table| table.colocation != NOBODYS);
+    (query.point.is_none() && !query.tables.is_empty() && only_reads_rows).then_some(query)
+}
+
+impl Sessions {
+    /// How many distributed plans were requested from the control plane.
+    pub fn plan_requests(&self) -> u64 {
+        self.routes.plan_requests()
+    }
+
+    /// Runs a query by its distributed plan, or requests that. False if it runs without one.
+    pub(super) fn begin_planned(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        planned: &Arc<Planned>,
+    ) -> bool {
+        let Some(query) = plannable(planned) else { return false };
+        let session = self.live.get(&id).expect("its statement runs");
+        let (is_distributed, is_too_large) =
+            (is_distributed(query), query.encoded.len() > TREE_BYTES_MAX);
+        if !is_distributed && (is_too_large || !self.may_use_workers(below, id)) {
+            return false;
+        }
+        let reason = match session.pg.settings().has_pushdown() {
+            false => Some("phantom.pushdown is off"),
+            true => is_too_large.then_some("the statement is too large to plan"),
+        };
+        if let Some(reason) = reason {
+            return self.run_plan(below, id, query, Arc::new(Plan::spanning(reason)));
+        }
+        let version = self.catalog_of(id).version();
+        let rows = || self.catalog.estimated_rows(&query.tables);
+        let cached = self
+            .plans_are_shared(id)
+            .then(|| self.routes.plan(query.hash, (version, below.now), rows));
+        if let Some(plan) = cached.flatten() {
+            return self.run_plan(below, id, query, plan);
+        }
+        let rows = rows();
+        if !is_distributed && rows.iter().all(|rows| *rows < PARALLEL_ROWS_MIN) {
+            if self.plans_are_shared(id) {
+                let plan = Arc::new(Plan::spanning(""));
+                self.routes.keep_plan(query.hash, (version, below.now), rows, (plan, 0));
+            }
+            return false;
+        }
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        session.timing.wait(below.now, Some(Wait::Decision));
+        self.routes.count_request();
+        self.ask(id, "plan", encode_query(query, version, Some(&encode_facts(query, &rows))));
+        true
+    }
+
+    /// Takes the planner's answer, and runs the query.
+    pub(super) fn on_plan(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        route: Route,
+        encoded: &[u8],
+    ) {
+        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let Some(planned) = running.and_then(Running::query).cloned() else { return };
+        let query = planned.explained.as_ref().unwrap_or(&planned);
+        let plan = Arc::new(Plan::decode(encoded, &query.query).unwrap_or_else(|error| {
+            Plan::spanning(&format!("the planner's answer is invalid: {error}"))
+        }));
+        if self.plans_are_shared(id) {
+            let (rows, as_of) =
+                (self.catalog.estimated_rows(&query.tables), (route.catalog_version, below.now));
+            self.routes.keep_plan(query.hash, as_of, rows, (Arc::clone(&plan), encoded.len()));
+            self.routes.keep(query.hash, route);
+        }
+        if !self.run_plan(below, id, query, plan) {
+            let group = route.group.filter(|_| planned.explained.is_none());
+            self.follow(below, id, Route { group, ..route });
+        }
+    }
+
+    /// Runs a query by a plan; false for a query of local tables that gains nothing by it.
+    fn run_plan(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        query: &Planned,
+        plan: Arc<Plan>,
+    ) -> bool {
+        if !is_distributed(query) && !plan.has_fragments() {
+            return false;
+        }
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        running.expect("its statement runs").plan = Some(plan);
+        self.start_flow(below, id, self.catalog.group(), false);
+        true
+    }
+
+    /// False in a transaction with descriptors of its own, which no catalog version names.
+    fn plans_are_shared(&self, id: SessionId) -> bool {
+        let transaction = self.live.get(&id).and_then(|session| session.transaction.as_ref());
+        transaction.is_none_or(|transaction| !transaction.changes_catalog)
+    }
+
+    /// Whether a session's query of local tables may run on this node's workers instead of at the leader.
+    fn may_use_workers(&self, below: &Below<'_>, id: SessionId) -> bool {
+        let settings = self.live.get(&id).expect("its statement runs").pg.settings();
+        // Without shards, a transaction gets its snapshot from the leader that runs its first query.
+        let has_timestamp = settings.isolation().is_read_committed() || below.leaders.has_shards();
+        self.runtime.sql_workers() > 1
+            && has_timestamp
+            && settings.freshness() == Freshness::Newest
+            && settings.has_pushdown()
+            && settings.has_parallel_scans()
+            && below.leaders.named_by_all() & FRAGMENTS != 0
+    }
+}

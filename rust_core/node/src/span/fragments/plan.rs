@@ -1,0 +1,258 @@
+//! The planner's input and output, as CBOR, and the pruning of shards by a statement's parameters.
+//!
+//! ```text
+//! facts     [query, [table..], [equality..], [comparison..], [volatile function..], [listing aggregate..]]
+//! table     [name, rows, [first set, count] | null, key column, its name, its type,
+//!            [indexed column..], [globally indexed column..]]
+//! plan      [gateway's query | null, reason, [pin..], [fragment..]]
+//! pin       [relation, [[value, is an array of values]..]]
+//! fragment  [query, gathered relation, driving relation, [split relation..], tasks, workers,
+//!            strategy, reason]
+//! ```
+//!
+//! Queries and values are in the codec of bound queries. The key column is the distribution column,
+//! or the first column of a local table's primary key, or 0.
+
+use minicbor::decode::Error as Wrong;
+use minicbor::{Decoder, Encoder};
+use phantom_base::Set;
+use phantom_base::sync::Arc;
+use phantom_sql::bound::{
+    AnalysisMode, Expr, ExprKind, JoinTree, Query, Rows, codec, listing_aggregates,
+};
+use phantom_sql::catalog::{Index, Table};
+use phantom_sql::execute::same_keys;
+use phantom_sql::execute::scalar::{NoColumns, Scope};
+use phantom_sql::statement::Planned;
+use phantom_types::catalog::{self, Volatility};
+use phantom_types::{Datum, EvalContext, Meter};
+
+use crate::cbor::{Out, Read, WRITES, Written, expect_fields, list, maybe, write_list};
+
+/// A query, cut into fragments and the rest. It holds no descriptors.
+pub struct Plan {
+    /// What the gateway runs; `None` is the statement itself.
+    pub(super) gateway: Option<Arc<Query>>,
+    /// Why the gateway reads distributed tables itself, if it does.
+    pub(super) reason: String,
+    /// Relations whose distribution column can only have certain values.
+    pub(super) pins: Vec<(u16, Vec<(Expr, bool)>)>,
+    pub(super) fragments: Vec<FragmentPlan>,
+}
+
+/// A query that runs once for each share of its split relations.
+pub(super) struct FragmentPlan {
+    pub query: Arc<Query>,
+    pub encoded: Vec<u8>,
+    /// The relation under which the gateway reads its rows.
+    pub relation: u16,
+    /// The relation whose shards decide where it runs.
+    pub driver: u16,
+    /// The relations of which a task reads only its share. Without any there is one task.
+    pub split: Vec<u16>,
+    /// The most tasks on all nodes together, and on one node.
+    pub tasks_max: usize,
+    pub workers_max: usize,
+    pub strategy: String,
+    pub reason: String,
+}
+
+impl Plan {
+    /// The plan that runs a whole statement on its gateway.
+    pub fn spanning(reason: &str) -> Self {
+        Self { gateway: None, reason: reason.to_owned(), pins: Vec::new(), fragments: Vec::new() }
+    }
+
+    /// Whether any part of the statement runs in tasks.
+    pub fn has_fragments(&self) -> bool {
+        !self.fragments.is_empty()
+    }
+
+    /// Reads the planner's answer for a statement.
+    ///
+    /// # Errors
+    /// For bytes that are no plan of that statement.
+    pub fn decode(bytes: &[u8], statement: &Query) -> Read<Self> {
+        let input = &mut Decoder::new(bytes);
+        expect_fields(input, 4)?;
+        let gateway = maybe(input, |input| read_query(input, statement))?.map(Arc::new);
+        let reason = input.str()?.to_owned();
+        let pins = list(input, |input| {
+            expect_fields(input, 2)?;
+            Ok((read_relation(input, statement)?, list(input, read_pinned)?))
+        })?;
+        let fragments = list(input, |input| read_fragment(input, statement))?;
+        Ok(Self { gateway, reason, pins, fragments })
+    }
+
+    /// The gateway's part of a statement, with tables narrowed to the shards that these parameters
+    /// leave. A value that cannot be computed at once prunes nothing.
+    pub fn bind(&self, planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Planned {
+        let mut planned = planned.clone();
+        if let Some(query) = &self.gateway {
+            planned.query = Arc::clone(query);
+        }
+        let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
+        let scope = Scope::new(parameters, &eval);
+        for (relation, values) in &self.pins {
+            let Some(table) = planned.tables.get_mut(usize::from(*relation)) else { continue };
+            if let Some(sets) = sets_of(table, values, &scope).filter(|_| !eval.meter.ran_out()) {
+                *table = Arc::new(table.narrowed(|set| sets.contains(&set)));
+            }
+        }
+        planned
+    }
+}
+
+/// The sets that hold rows with these values in the distribution column; at least one.
+fn sets_of(table: &Table, values: &[(Expr, bool)], scope: &Scope<'_>) -> Option<Set<u32>> {
+    let sharding = table.sharding()?;
+    let column = table.column(sharding.column)?.ty;
+    let mut sets = Set::new();
+    for (expr, is_array) in values {
+        if !same_keys(column, if *is_array { expr.ty.element()? } else { expr.ty }) {
+            return None;
+        }
+        let values = match scope.value(expr, &NoColumns).ok()? {
+            Datum::Array(array) if *is_array => {
+                (0..array.len()).map(|at| array.elements().datum(at)).collect()
+            }
+            value => vec![value],
+        };
+        let values = values.iter().filter(|value| !value.is_null());
+        sets.extend(values.map(|value| sharding.set_of_value(value)));
+    }
+    if sets.is_empty() {
+        sets.insert(sharding.first_set);
+    }
+    Some(sets)
+}
+
+/// The tables that a query and those inside it read.
+pub(super) fn relations_read(query: &Query, into: &mut Set<u16>) {
+    let mut pending: Vec<&JoinTree> = query.from.iter().collect();
+    while let Some(tree) = pending.pop() {
+        match tree {
+            JoinTree::Relation(relation) => _ = into.insert(*relation),
+            JoinTree::Join { left, right, .. } => pending.extend([left.as_ref(), right]),
+            JoinTree::Derived(_) => {}
+        }
+    }
+    query.for_each_query(&mut |inside| relations_read(inside, into));
+}
+
+/// Reads a part of a statement, which shares the statement's tables and parameters.
+fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
+    let query = codec::decode(input.bytes()?).map_err(|it| Wrong::message(it.message.clone()))?;
+    if query.is_write() || query.has_locks() {
+        return Err(Wrong::message("a plan that writes or locks"));
+    }
+    Ok(Query {
+        relations: statement.relations.clone(),
+        parameters: statement.parameters.clone(),
+        indexes: statement.indexes.clone(),
+        analysis: statement.analysis.clone(),
+        ..query
+    })
+}
+
+fn read_relation(input: &mut Decoder<'_>, statement: &Query) -> Read<u16> {
+    let relation = input.u16()?;
+    let is_table = usize::from(relation) < statement.relations.len();
+    is_table.then_some(relation).ok_or_else(|| Wrong::message(format!("relation {relation}")))
+}
+
+fn read_pinned(input: &mut Decoder<'_>) -> Read<(Expr, bool)> {
+    expect_fields(input, 2)?;
+    let value = codec::decode_expr(input.bytes()?);
+    Ok((value.map_err(|it| Wrong::message(it.message.clone()))?, input.bool()?))
+}
+
+fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPlan> {
+    expect_fields(input, 8)?;
+    let mut query = read_query(input, statement)?;
+    if let Some(analysis) = &mut query.analysis {
+        analysis.mode = AnalysisMode::Task;
+    }
+    Ok(FragmentPlan {
+        encoded: codec::encode(&query),
+        query: Arc::new(query),
+        relation: input.u16()?,
+        driver: read_relation(input, statement)?,
+        split: list(input, |input| read_relation(input, statement))?,
+        tasks_max: input.u16()?.max(1).into(),
+        workers_max: input.u16()?.max(1).into(),
+        strategy: input.str()?.to_owned(),
+        reason: input.str()?.to_owned(),
+    })
+}
+
+/// Encodes what the planner must know of a statement whose tables have about so many rows.
+pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
+    let mut called = Set::new();
+    functions_called(&planned.query, &mut called);
+    let of_operators = |names: &[&'static str]| -> Vec<u32> {
+        let operators = names.iter().flat_map(|name| catalog::operators_named(name));
+        operators.map(|it| it.procedure).filter(|oid| called.contains(oid)).collect()
+    };
+    let is_volatile = |oid: &u32| {
+        let of_set = || catalog::set_procedure(*oid).map(|it| it.volatility);
+        let volatility = catalog::procedure(*oid).map(|it| it.volatility).or_else(of_set);
+        volatility.is_none_or(|it| it == Volatility::Volatile)
+    };
+    let volatile = called.iter().copied().filter(is_volatile).collect();
+    let listing = listing_aggregates().collect();
+    let mut bytes = Vec::new();
+    let out = &mut Encoder::new(&mut bytes);
+    let write = || -> Written {
+        out.array(6)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
+        for (table, rows) in planned.tables.iter().zip(rows) {
+            write_table(table, *rows, out)?;
+        }
+        for oids in [of_operators(&["="]), of_operators(&["<", "<=", ">", ">="]), volatile, listing]
+        {
+            write_list(&oids, out, |oid, out| out.u32(*oid).map(drop))?;
+        }
+        Ok(())
+    };
+    write().expect(WRITES);
+    bytes
+}
+
+fn write_table(table: &Table, rows: u64, out: &mut Out<'_>) -> Written {
+    out.array(8)?.str(&table.name)?.u64(rows)?;
+    match table.sharding() {
+        Some(sharding) => out.array(2)?.u32(sharding.first_set)?.u32(sharding.count)?,
+        None => out.null()?,
+    };
+    let first = table.primary_key.first().copied();
+    let key = table.sharding().map(|sharding| sharding.column).or(first).unwrap_or(0);
+    let column = table.column(key);
+    out.u16(key)?.str(column.map_or("", |it| &it.name))?.u32(column.map_or(0, |it| it.ty.0))?;
+    let leading = |index: &Index| index.columns().next();
+    let indexed: Vec<u16> = table.indexes.iter().filter_map(leading).chain(first).collect();
+    let global = table.indexes.iter().filter(|index| index.is_global(table));
+    let global: Vec<u16> = global.filter_map(leading).collect();
+    write_list(&indexed, out, |column, out| out.u16(*column).map(drop))?;
+    write_list(&global, out, |column, out| out.u16(*column).map(drop))
+}
+
+fn functions_called(query: &Query, into: &mut Set<u32>) {
+    query.for_each_expr(&mut |expr| {
+        expr.any(&mut |expr| {
+            if let ExprKind::Call(oid, _)
+            | ExprKind::In { equal: oid, .. }
+            | ExprKind::AnyOf { procedure: oid, .. } = expr.kind
+            {
+                into.insert(oid);
+            }
+            false
+        });
+    });
+    for derived in query.derived() {
+        if let Rows::Calls { of, .. } = &derived.rows {
+            into.extend(of.iter().map(|call| call.procedure));
+        }
+    }
+    query.for_each_query(&mut |inside| functions_called(inside, into));
+}
