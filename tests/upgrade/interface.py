@@ -42,7 +42,7 @@ walk(main, "phantomdb", None)
 HEALTH_CHECKS = """/ /primary /read-write /master /leader /replica /sync /synchronous /quorum /async
     /asynchronous /standby-leader /standby_leader /read-only-sync /read-only-synchronous
     /read-only-quorum /read-only /writable /health /readiness /liveness /patroni"""
-READS = "/cluster /metrics /history /config /v1/decisions /v1/audit /v1/tokens"
+READS = "/cluster /metrics /history /config /v1/decisions /v1/audit /v1/tokens /v1/shards"
 #: Requests that change something, with bodies that leave the nodes running in their roles.
 WRITES: list[tuple[str, str, object]] = [
     ("POST", "/v1/tokens", {"role": "postgres", "seconds": 60}),

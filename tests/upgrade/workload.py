@@ -55,6 +55,14 @@ COMMIT;
 BEGIN;
 UPDATE large SET v = repeat('r', 4000);
 ROLLBACK;
+CREATE TABLE accounts (id int PRIMARY KEY, email text UNIQUE, region int, balance int);
+INSERT INTO accounts SELECT n, 'a' || n, n % 2, 100 FROM generate_series(1, 40) n;
+SELECT create_distributed_table('accounts', 'id', shard_count => 4);
+CREATE TABLE regions (id int PRIMARY KEY, name text);
+SELECT create_reference_table('regions');
+INSERT INTO regions VALUES (0, 'north'), (1, 'south');
+UPDATE accounts SET balance = balance + id WHERE id % 3 = 0;
+DELETE FROM accounts WHERE id % 10 = 0;
 CREATE DATABASE {s}_db;
 \\connect {s}_db
 CREATE TABLE elsewhere AS SELECT '{s}' AS name;
@@ -68,6 +76,7 @@ INSERT INTO filler SELECT n, repeat('f', 8000) FROM generate_series(1, 1000) n;
 CHANGES = """
 UPDATE flushed.people SET city = 'Lima' WHERE id < 5;
 DELETE FROM flushed.people WHERE id = 11;
+UPDATE flushed.accounts SET balance = 0 WHERE id < 5;
 """
 #: A large transaction that is still open when the nodes end.
 UNFINISHED = "BEGIN; UPDATE logged.large SET v = repeat('u', 4000);"
@@ -82,6 +91,13 @@ QUERIES = [
     "SELECT * FROM {s}.spending ORDER BY mood",
     "SELECT * FROM {s}.types ORDER BY b",
     "SELECT * FROM {s}.rewritten",
+    "SELECT * FROM {s}.accounts ORDER BY id",
+    "SELECT balance FROM {s}.accounts WHERE id = 9",
+    "SELECT id FROM {s}.accounts WHERE email = 'a7'",
+    (
+        "SELECT name, sum(balance) FROM {s}.accounts JOIN {s}.regions r ON r.id = region"
+        " GROUP BY 1 ORDER BY 1"
+    ),
     "SELECT count(*), md5(string_agg(v, '' ORDER BY k)) FROM {s}.large",
     "SELECT tablename FROM pg_tables WHERE schemaname = '{s}' ORDER BY 1",
     "SELECT indexname FROM pg_indexes WHERE schemaname = '{s}' ORDER BY 1",
