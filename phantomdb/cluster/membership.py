@@ -116,10 +116,14 @@ class Membership:
         `Node.write_rows` does.
         """
         entries = tuple(replace(it, features=self.features_of(it)) for it in wanted.entries)
+        if wanted.version == 0:
+            # The founders may have moved since the formation.
+            moved = {it.id: str(self.peer_address(it.id) or it.address) for it in entries}
+            entries = tuple(replace(it, address=moved[it.id]) for it in entries)
         nodes = replace(wanted, version=wanted.version + 1, entries=entries)
         if older := [it.name for it in nodes.live.values() if not it.features & messages.MEMBERS]:
             raise NotUpgraded(
-                f"the cluster cannot change its nodes until {', '.join(older)} run this release",
+                f"the cluster cannot change its nodes while {older[0]} has not been upgraded",
                 hint="Finish the upgrade, and have all members linked once.",
             )
         latest, row_version = await self._read_row()

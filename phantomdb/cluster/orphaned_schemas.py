@@ -12,7 +12,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.catalog.keys import ROWS_GROUP
-from phantomdb.cluster.absences import Absences
+from phantomdb.cluster.availability.absences import Absences
 from phantomdb.core import Node
 from phantomdb.core.node import TemporarySchema
 

@@ -65,9 +65,13 @@ def test_a_port_in_use_is_named(node: NodeProcess, tmp_path: Path, listener: str
         ["--memory", "1KiB"],
         ["--memory", "much"],
         ["--sql-memory", "15MiB"],
-        ["--join", "127.0.0.1:1,127.0.0.1:2"],
         ["--join", "127.0.0.1:1,127.0.0.1:1,127.0.0.1:2"],
-        ["--join", "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"],
+        ["--join", "dns:no-port"],
+        ["--join", "file:"],
+        ["--join", "lan:two words"],
+        ["--replace"],
+        ["--labels", "zone"],
+        ["--labels", "zone=a,zone=b"],
         ["--join", "here"],
         ["--join", "127.0.0.1:1,a..b:2,127.0.0.1:3"],
         ["--name", "\udcff"],
@@ -209,4 +213,4 @@ def test_a_member_that_missed_the_formation_learns_of_it_in_a_later_life(tmp_pat
         with pytest.raises(NodeFailed):
             late.wait_ready()
         assert late.stop() == 3
-        assert "was formed without this node" in late.log_tail()
+        assert "already has a node named n3" in late.log_tail()

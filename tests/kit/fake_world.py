@@ -4,6 +4,9 @@ With trio's `autojump_clock` time passes at once.
 """
 
 import random
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from types import SimpleNamespace
 
 import trio
 
@@ -15,6 +18,28 @@ class FakeNetwork:
 
     def __init__(self) -> None:
         self.names: dict[str, list[str]] = {}
+        self._listeners: list[trio.MemorySendChannel[tuple[bytes, str]]] = []
+
+    def deliver(self, datagram: bytes, host: str) -> None:
+        """Hand a multicast datagram from `host` to all who listen and have room for it."""
+        for listener in self._listeners:
+            with suppress(trio.WouldBlock):
+                listener.send_nowait((datagram, host))
+
+    @contextmanager
+    def multicast(self, host: str, *, listens: bool) -> Iterator[SimpleNamespace]:
+        """Open the beacons' group, which is the same for all hosts."""
+
+        async def send(datagram: bytes) -> None:
+            await trio.lowlevel.checkpoint()
+            self.deliver(datagram, host)
+
+        inlet, outlet = trio.open_memory_channel[tuple[bytes, str]](1_000 if listens else 0)
+        self._listeners.append(inlet)
+        try:
+            yield SimpleNamespace(send=send, receive=outlet.receive)
+        finally:
+            self._listeners.remove(inlet)
 
     async def resolve(self, address: Address) -> list[Address]:
         """Return the addresses of a name."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 
 import trio
 
-from phantomdb.cluster.absences import Absences
+from phantomdb.cluster.availability.absences import Absences
 from phantomdb.cluster.availability.lag import LagMeter
 from phantomdb.cluster.disks import Disks, is_stalled
 from phantomdb.cluster.links import Links

@@ -11,6 +11,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
+import trio
+
 from phantomdb.base.errors import IdentityTaken, NotFormed, Refused
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import Random
@@ -24,7 +26,7 @@ from phantomdb.cluster.formation import (
     cluster_of,
 )
 from phantomdb.cluster.joining.discovery import Discovery
-from phantomdb.cluster.joining.joiner import Joiner, probe_all
+from phantomdb.cluster.joining.joiner import Joiner, has_cluster, probe_all
 from phantomdb.cluster.membership import stored_list
 from phantomdb.cluster.nodes import NodeList, NodeState
 from phantomdb.core import FEATURES, Node, claim
@@ -68,7 +70,10 @@ class Joining:
             node = self._open_core()
         except NotFormed:
             uuid = claim(self._settings.directory, self._random.randbytes(16))
-            await self._find_cluster(replace(own, uuid=uuid))
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._discovery.listen)
+                await self._find_cluster(replace(own, uuid=uuid))
+                nursery.cancel_scope.cancel()
             node = self._open_core()
         else:
             await self._check_cluster(node, own)
@@ -89,13 +94,20 @@ class Joining:
         raise MalformedMessage(f"{type(message).__name__} before this node is open")
 
     async def _find_cluster(self, own: Self) -> None:
-        settings = self._settings
-        is_alone = not settings.join and not settings.discovery
-        if is_alone or (own.peer in settings.join and not settings.replaces):
+        if await self._may_form(own):
             with suppress(NotAMember):
                 await self._form(own)
                 return
         await self._join(own)
+
+    async def _may_form(self, own: Self) -> bool:
+        settings = self._settings
+        if not settings.join:
+            return not settings.discovery
+        if settings.replaces or own.peer not in settings.join:
+            return False
+        # A first node that has lost its disk must not found a rival of the cluster that it began.
+        return len(settings.join) > 1 or not await has_cluster(self._discovery, self._ask, own.peer)
 
     async def _form(self, own: Self) -> None:
         def accept(form: Form) -> None:

@@ -5,6 +5,7 @@ the same checks as any other peer.
 """
 
 import logging
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -64,6 +65,11 @@ class Discovery:
         #: The cluster name and time of each recent beacon, oldest first.
         self._beacons: dict[Address, tuple[str, float]] = {}
 
+    @property
+    def warm_up_s(self) -> float:
+        """For how long `listen` must run until it has heard every member."""
+        return 3 * BEACON_S if lan_names(self._sources) else 0.0
+
     async def find(self) -> Found:
         """Return the addresses that the sources yield now."""
         found = Found(dict.fromkeys(self._addresses, ""))
@@ -111,7 +117,9 @@ class Discovery:
             self._beacons.pop(address, None)
             self._beacons[address] = (beacon.lan, trio.current_time())
             if len(self._beacons) > ADDRESSES_MAX:
-                del self._beacons[next(iter(self._beacons))]
+                # The oldest of the busiest host goes, so that its flood hides no other host.
+                counts = Counter(it.host for it in self._beacons)
+                del self._beacons[max(self._beacons, key=lambda it: counts[it.host])]
 
     async def announce(self) -> None:
         """Send beacons until cancelled, if this node was started with a `lan:` entry."""

@@ -4,7 +4,6 @@ Every round probes all addresses at once, and then sends `Join` to one member at
 node never enters two clusters.
 """
 
-import logging
 from dataclasses import replace
 
 import trio
@@ -18,8 +17,6 @@ from phantomdb.cluster.nodes import NodeList
 from phantomdb.wire import messages
 from phantomdb.wire.membership import Join, Welcome
 from phantomdb.wire.messages import Form, MalformedMessage, Probe, Refusal
-
-logger = logging.getLogger(__name__)
 
 _HINTS = {
     "NAME_TAKEN": "Give this node another --name. If that node has lost its data, add --replace.",
@@ -50,6 +47,13 @@ async def probe_all(ask: Ask, addresses: list[Address]) -> dict[Address, int | s
     return found
 
 
+async def has_cluster(discovery: Discovery, ask: Ask, own: Address) -> bool:
+    """Whether discovery leads to a running cluster now."""
+    await trio.sleep(discovery.warm_up_s)
+    others = [it for it in (await discovery.find()).addresses if it != own]
+    return any(isinstance(it, int) for it in (await probe_all(ask, others)).values())
+
+
 class Joiner:
     """Joins one empty node to an existing cluster."""
 
@@ -63,13 +67,9 @@ class Joiner:
     async def run(self) -> tuple[Welcome, NodeList]:
         """Return once a member has admitted this node. Raises `Refused` or `UsageError`."""
         waiting = Waiting()
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._discovery.listen)
-            while (admitted := await self._round()) is None:
-                waiting.say(self.missing)
-                await trio.sleep(ROUND_S)
-            nursery.cancel_scope.cancel()
-        assert admitted is not None, "only admission ends the loop"
+        while (admitted := await self._round()) is None:
+            waiting.say(self.missing)
+            await trio.sleep(ROUND_S)
         return admitted
 
     async def _round(self) -> tuple[Welcome, NodeList] | None:

@@ -19,6 +19,7 @@ from phantomdb.cluster.formation import Self
 from phantomdb.cluster.greetings import Greetings, MemberServices
 from phantomdb.cluster.links import STREAMS, Links, Where
 from phantomdb.cluster.membership import Membership
+from phantomdb.cluster.nodes import NodeEntry, NodeState
 from phantomdb.core import FEATURES
 from phantomdb.core.events import FirstHeard, LinkDown, LinkUp
 from phantomdb.wire import messages
@@ -183,6 +184,28 @@ def test_an_older_life_and_a_twin_are_told_that_the_identity_is_taken(fixture: F
         assert fixture.greet(hello(1, link=bytes([len(fields)]) * 16, **fields)) is None
 
 
+async def test_a_second_process_is_refused_while_the_first_one_sends(
+    fixture: Fixture, autojump_clock: MockClock
+) -> None:
+    for stream in STREAMS:
+        fixture.greet(hello(1, stream))
+    fixture.links.came(LinkUp(1, NAME))
+    second = hello(1, link=OTHER, incarnation=2, life=TWIN)
+    for code in ("NOT_READY", "TAKEN"):
+        fixture.links.heard(1)
+        assert fixture.greet(second).code == code
+        await trio.sleep(1.5)
+    await trio.sleep(1)
+    assert fixture.greet(second) is None, "the first has fallen silent: it was a restart"
+
+
+def test_links_follow_the_list_of_nodes(fixture: Fixture) -> None:
+    nodes = fixture.membership.nodes.with_joiner(NodeEntry(0, b"", "n4", "h:4"))
+    fixture.membership.adopt(replace(nodes.with_state(1, NodeState.REMOVED), version=1))
+    assert fixture.greet(hello(1)) == Refusal("REMOVED", "n1 was removed from this cluster")
+    assert fixture.greet(hello(4)) is None
+
+
 def test_first_messages_that_are_no_hello_go_elsewhere_or_are_closed(fixture: Fixture) -> None:
     early = FirstHeard(8, "127.0.0.1:9", None, messages.encode(hello(1)))
     fixture.greetings.heard(early)
@@ -218,7 +241,7 @@ def test_a_node_that_has_moved_is_dialled_where_it_says_that_it_is(fixture: Fixt
     assert fixture.links.addresses(3) == [second, first, THERE, listed]
 
 
-@pytest.mark.parametrize("address", ["nowhere", "a:b", "1.2.3.4:99999"])
+@pytest.mark.parametrize("address", ["nowhere", "a:b", "1.2.3.4:99999", [1]])
 def test_a_hello_with_an_address_that_is_none_is_no_message(address: str) -> None:
     said = cbor2.loads(messages.encode(hello(1, address="a:1")))
     assert messages.decode(cbor2.dumps(said)) == hello(1, address="a:1")

@@ -8,7 +8,7 @@ import trio
 import trio.testing
 
 from phantomdb.base.errors import NoLeader
-from phantomdb.cluster.absences import Absences
+from phantomdb.cluster.availability.absences import Absences
 from phantomdb.cluster.orphaned_schemas import GIVEN_UP_S, OrphanedSchemas, is_left
 from phantomdb.core.node import TemporarySchema
 
