@@ -26,6 +26,9 @@ POSTGRES_VERSION: str
 def is_password(verifier: str, password: str) -> bool:
     """Return whether a password matches a SCRAM verifier."""
 
+def kv_id(key: bytes) -> bytes:
+    """Return eight bytes of a key's hash, followed by the key."""
+
 def check_setting(name: str, value: str) -> None:
     """Raise `CoreError` unless a session could set `name` to `value`."""
 
@@ -102,9 +105,9 @@ class Reactor:
     ) -> Reactor:
         """Start the thread, which takes ownership of the listening sockets.
 
-        `doors` holds the listeners' file descriptors for peers, clients, readers and operators.
-        `slots` holds the connection limits for peers, for clients and readers together, and for
-        operators. Clients are served only after `open_clients`.
+        `doors` holds the listeners' file descriptors for peers, clients, readers, operators and
+        Redis clients. `slots` holds the connection limits for peers, for all clients together, and
+        for operators. Clients are served only after `open_clients`.
         """
 
     def attach(self, core: NodeCore) -> None:
@@ -169,6 +172,9 @@ class Reactor:
 
     def run(self, token: int, text: str) -> None:
         """Run a statement as the bootstrap superuser, in a session of its own."""
+
+    def sql(self, token: int, command: bytes) -> None:
+        """Open, use or close an internal session; `command` is CBOR."""
 
     def commit(self, number: int, commands: bytes) -> None:
         """Carry out commands for a commit across shards: CBOR [[action, [group..]]..]."""
@@ -260,3 +266,17 @@ class Reactor:
 
         Raises `CoreError` 58030 if the disk has not responded after `patience_s` seconds.
         """
+
+class Resp:
+    """The Redis listener of a reactor. `phantomdb.core.resp.Resp` describes the methods."""
+
+    def __init__(self, reactor: Reactor) -> None: ...
+    def reply(self, conn: int, data: bytes, mode: tuple[str | None, int, int, bool]) -> None: ...
+    def send(self, conn: int, data: bytes) -> None: ...
+    def push(self, conns: list[int], data: bytes) -> None: ...
+    def close(self, conn: int) -> None: ...
+    def configure(self, is_full: bool, tracks_uses: bool) -> None: ...
+    def set_bound_gets(self, number: int, texts: list[tuple[str, str]]) -> None: ...
+    def touch(self, ids: list[bytes]) -> None: ...
+    def uses(self, ids: list[bytes]) -> list[tuple[int, int]]: ...
+    def counters(self) -> list[tuple[str, int]]: ...

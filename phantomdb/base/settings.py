@@ -137,6 +137,10 @@ class NodeSettings:
     listen_admin: Address
     #: The address for read-only sessions that read this node's replicas, if any.
     listen_pg_read: Address | None = None
+    #: The address for clients of the Redis protocol, if any.
+    listen_resp: Address | None = None
+    #: Whether the core answers the most frequent Redis commands without Python.
+    resp_shortcut: bool = True
     #: Names and values. The cluster acts on `nofailover` and `noloadbalance`.
     tags: tuple[tuple[str, str], ...] = ()
     #: The directory of the Unix socket, if any.

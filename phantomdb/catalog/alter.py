@@ -324,6 +324,16 @@ def _set_owner(table: Table, owner: int, sequences: list[bytes], linked: str | N
     return _given(table, owner, table.version), None, given
 
 
+def _set_prefix(table: Table, option: str, prefix: str | None) -> Altered:
+    """Set or reset a key prefix. The core checks it against those of other tables."""
+    if prefix is not None and not table.primary_key:
+        message = f'table "{table.name}" cannot have {option}'
+        raise InvalidDefinition(message, detail="It has no primary key.")
+    key, follow = table.prefixes
+    prefixes = (prefix, follow) if option == "phantom.key_prefix" else (key, prefix)
+    return replace(table, prefixes=prefixes), None
+
+
 def _check_goes_alone(table: Table, linked: str | None, message: str) -> None:
     """Refuse what a sequence shares with the table that it goes with."""
     if linked is not None:
@@ -571,6 +581,7 @@ _ACTIONS: dict[str, Callable[..., Altered]] = {
     "rename": _rename,
     "set_schema": _set_schema,
     "set_owner": _set_owner,
+    "set_prefix": _set_prefix,
     "rename_column": _rename_column,
     "add_column": _add_column,
     "drop_column": _drop_column,

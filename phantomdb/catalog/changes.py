@@ -336,10 +336,11 @@ def _decode_of_relations(
 
 
 def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateTable:
-    schema, name, columns, key, key_name, sequences, indexes, checks, if_not_exists = fields
+    schema, name, columns, key, key_name, sequences, indexes, checks = fields[:8]
+    if_not_exists, prefixes = fields[8:]
     read = tuple(Column.read(column) for column in columns)
     table = Table(0, 1, 0, FIRST_SET, schema, name, read, tuple(key), key_name)
-    table = replace(table, checks=tuple(Check.read(check) for check in checks))
+    table = replace(table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes))
     own = tuple(
         OwnSequence(column, identity, of, SequenceOptions.read(options))
         for column, identity, of, options in sequences

@@ -20,6 +20,8 @@ from phantomdb.catalog.roles.descriptor import Database, Role
 FORMAT, FORMAT_WITH_RULES, FORMAT_WITH_FORMULAS = 1, 2, 3
 #: The format of a distributed or reference table.
 FORMAT_DISTRIBUTED = 4
+#: The format of a table with key prefixes.
+FORMAT_WITH_PREFIXES = 5
 #: So many fields has one that says all.
 _FIELDS_WITH_RULES = 16
 #: What a descriptor says it is of.
@@ -367,7 +369,9 @@ class Sharding:
         return [2, self.column, self.first_set, self.count]
 
 
-def _read_distribution(fields: Sequence[Any]) -> Reference | Sharding:
+def _read_distribution(fields: Sequence[Any] | None) -> Reference | Sharding | None:
+    if fields is None:
+        return None
     return Reference() if fields[0] == 1 else Sharding(*fields[1:4])
 
 
@@ -402,6 +406,8 @@ class Table:
     access: Access | None = None
     #: `None` is a local table.
     distribution: Reference | Sharding | None = None
+    #: The options `phantom.key_prefix` and `phantom.follow_prefix`.
+    prefixes: tuple[str | None, str | None] = (None, None)
 
     @property
     def sharding(self) -> Sharding | None:
@@ -429,7 +435,9 @@ class Table:
         ]
         rules.append(self.referenced_by)
         has_rules = any(rules)
-        says_access = self.access is not None or self.distribution is not None
+        has_prefixes = self.prefixes != (None, None)
+        says_distribution = self.distribution is not None or has_prefixes
+        says_access = self.access is not None or says_distribution
         says_view = self.view is not None or says_access
         if self.comments or says_view:
             rules.append([_fields(comment) for comment in self.comments])
@@ -437,8 +445,8 @@ class Table:
         format_number = FORMAT_WITH_RULES if has_rules else FORMAT
         if not all(index.is_plain for index in self.indexes):
             format_number = FORMAT_WITH_FORMULAS
-        if self.distribution is not None:
-            format_number = FORMAT_DISTRIBUTED
+        if says_distribution:
+            format_number = FORMAT_WITH_PREFIXES if has_prefixes else FORMAT_DISTRIBUTED
         return cbor2.dumps(
             [
                 format_number,
@@ -456,7 +464,8 @@ class Table:
                 *(rules if says_all else []),
                 *([self.view and self.view.fields()] if says_view else []),
                 *([self.access and self.access.write()] if says_access else []),
-                *([self.distribution.fields()] if self.distribution else []),
+                *([self.distribution and self.distribution.fields()] if says_distribution else []),
+                *([self.prefixes] if has_prefixes else []),
             ]
         )
 
@@ -464,7 +473,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Read one; fields that a newer node appended are passed over."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_DISTRIBUTED, f"a descriptor of format {values[0]}"
+        assert values[0] <= FORMAT_WITH_PREFIXES, f"a descriptor of format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
@@ -490,7 +499,8 @@ class Table:
             tuple(Comment.read(comment) for comment in comments),
             View.read(view) if kind == VIEW else None,
             access and Access.read(access),
-            _read_distribution(values[19]) if values[0] == FORMAT_DISTRIBUTED else None,
+            _read_distribution(values[19]) if values[0] >= FORMAT_DISTRIBUTED else None,
+            tuple(values[20]) if values[0] == FORMAT_WITH_PREFIXES else (None, None),
         )
 
 

@@ -282,6 +282,18 @@ def _join_entry(text: str) -> Address | Source:
     help="Address for read-only sessions, which read this node's replicas (up to 5 s stale).",
 )
 @click.option(
+    "--listen-resp",
+    type=_Address(),
+    default=None,
+    help="Address for Redis clients, such as 127.0.0.1:6379. Off unless given.",
+)
+@click.option(
+    "--resp-shortcut/--no-resp-shortcut",
+    default=True,
+    hidden=True,
+    help="Whether the core answers the most frequent Redis commands without Python.",
+)
+@click.option(
     "--listen-unix",
     type=_Text(),
     default=None,
@@ -368,6 +380,8 @@ def start(
     network: str,
     listen_pg: tuple[Address, ...],
     listen_pg_read: Address | None,
+    listen_resp: Address | None,
+    resp_shortcut: bool,
     listen_unix: str | None,
     listen_peer: tuple[Address, ...],
     listen_admin: Address,
@@ -412,6 +426,8 @@ def start(
         listen_peer=listen_peer,
         listen_admin=listen_admin,
         listen_pg_read=listen_pg_read,
+        listen_resp=listen_resp,
+        resp_shortcut=resp_shortcut,
         tags=tags,
         listen_unix=listen_unix,
         advertise_pg=advertise_pg,

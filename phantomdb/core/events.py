@@ -6,12 +6,14 @@ core carry CBOR inside that tuple (`encode_event`, `encode_disk` and `encode_clo
 in one wheel, so an unknown kind is a bug.
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
 import cbor2
 
 from phantomdb.base.settings import Network
+from phantomdb.core.resp.events import DECODERS, RespEvent
 from phantomdb.core.session_events import SessionEvent, decode_session_event
 
 
@@ -322,6 +324,7 @@ Event = (
     | AcceptFailed
     | ClientsGone
     | SlowTurn
+    | RespEvent
 )
 
 
@@ -341,7 +344,8 @@ def decode_event(raw: tuple[Any, ...]) -> Event | Reply:
     return found(*fields)
 
 
-_PLAIN: dict[str, type[Event | Reply]] = {
+_PLAIN: dict[str, Callable[..., Event | Reply]] = {
+    **DECODERS,
     "control": ControlReceived,
     "first": FirstHeard,
     "http": HttpRequest,

@@ -20,8 +20,10 @@ from phantomdb.base.world import World
 from phantomdb.core.answers import answers
 from phantomdb.core.distributions import Distributions
 from phantomdb.core.reactor import Reactor
+from phantomdb.core.resp import Resp
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.core.security import KnownRole
+from phantomdb.core.sql import SqlSession
 from phantomdb.core.status import GroupStatus, LockWait, decode_status
 
 
@@ -55,6 +57,8 @@ class Node:
         """`identity` and `placement` are CBOR, from the `NodeCore` methods of those names."""
         self._reactor = reactor
         self._core = reactor.core
+        #: The Redis listener.
+        self.resp = Resp(reactor.core)
         cluster, node, incarnation, members, bootstrap_record, stored_nodes, announced = (
             cbor2.loads(identity)
         )
@@ -243,6 +247,16 @@ class Node:
         The statement may still take effect after cancellation.
         """
         await self._reactor.ask(lambda token: self._core.run(token, statement))
+
+    async def connect(
+        self, role: str = "", timeout_s: float = 10.0, *, database: str = ""
+    ) -> SqlSession:
+        """Open a session as `role`, which the caller must have authenticated, and must close.
+
+        The defaults are the bootstrap superuser and the first database. `timeout_s` limits each
+        statement.
+        """
+        return await SqlSession.open(self._reactor, role, database, timeout_s)
 
     async def temporary_schemas(self) -> list[TemporarySchema]:
         """Return the schemas of temporary tables that this node knows of."""

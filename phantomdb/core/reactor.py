@@ -78,8 +78,8 @@ class Reactor:
     ) -> "Reactor":
         """Start the thread, which takes ownership of the listening sockets.
 
-        `doors` holds the listeners' file descriptors in four lists: for peers, clients, readers and
-        operators.
+        `doors` holds the listeners' file descriptors in five lists: for peers, clients, readers,
+        operators and Redis clients.
         """
         seed = int.from_bytes(world.random.randbytes(8), "big")
         connections_max = (slots.peer, slots.pg, slots.admin)

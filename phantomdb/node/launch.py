@@ -29,7 +29,7 @@ from phantomdb.core import Node, Reactor
 from phantomdb.core.events import Event, FirstHeard, HttpRequest
 from phantomdb.node.events import ListenerEvents
 from phantomdb.node.health import NodeHealth, Starting
-from phantomdb.node.listeners.addresses import advertised, check_reachable
+from phantomdb.node.listeners.addresses import advertised, check_reachable, is_any
 from phantomdb.node.listeners.certificates import Certificates
 from phantomdb.node.listeners.listening import Listeners, check_descriptors
 from phantomdb.node.parts import Parts
@@ -134,6 +134,7 @@ class Launcher:
 
         node = await joining.join(own)
         self._node = node
+        node.resp.has_shortcut = settings.resp_shortcut
         read_port = listeners.readers[0].address.port if listeners.readers else 0
         parts = self._parts = Parts(
             node, reactor, world, settings, own=own, read_port=read_port, stopping=self._stopping
@@ -155,7 +156,7 @@ class Launcher:
         self._is_serving = True
         reactor.open_clients()
         self._tell()
-        self._say(parts.membership.own, say_ready)
+        self._say(parts.membership.own, listeners, say_ready)
 
     def _own(self, listeners: Listeners) -> Self:
         """Return this node's name and advertised addresses."""
@@ -224,10 +225,13 @@ class Launcher:
                 self.stop(restarts=True)
         self._reactor.describe(self._health.profile(phase))
 
-    def _say(self, own: Member, say_ready: Callable[[str], None]) -> None:
+    def _say(self, own: Member, listeners: Listeners, say_ready: Callable[[str], None]) -> None:
         sessions = self._slots.sessions(self._settings.limits)
         logger.info("serving at most %d sessions", sessions)
         ready = {"node": own.name, "pg": own.pg, "peer": own.peer, "admin": own.admin}
+        for listener in listeners.resp:
+            host = Address.parse(own.pg).host if is_any(listener.address.host) else None
+            ready["resp"] = str(Address(host or listener.address.host, listener.address.port))
         try:
             say_ready(json.dumps(ready))
         except OSError as error:

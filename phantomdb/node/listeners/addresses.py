@@ -24,8 +24,8 @@ def check_reachable(settings: NodeSettings) -> None:
     """Raise `UsageError` for a non-loopback address without `--certs` or `--insecure`."""
     if settings.is_insecure:
         return
-    readers = [settings.listen_pg_read] if settings.listen_pg_read else []
-    for address in (*settings.listen_pg, *readers, *settings.listen_peer, settings.listen_admin):
+    optional = filter(None, (settings.listen_pg_read, settings.listen_resp))
+    for address in (*settings.listen_pg, *optional, *settings.listen_peer, settings.listen_admin):
         if not is_loopback(address.host) and settings.certs is None:
             raise UsageError(
                 f"{address} is not a loopback address",

@@ -1,4 +1,4 @@
-"""Opens a node's listening sockets for peers, SQL clients and the admin API.
+"""Opens a node's listening sockets for peers, SQL and Redis clients, and the admin API.
 
 They are opened first, so that a port in use is reported before anything is changed. The reactor
 then serves them, and identifies each by its position.
@@ -33,11 +33,12 @@ class Listeners:
     clients: tuple[Listener, ...]
     readers: tuple[Listener, ...]
     admin: Listener
+    resp: tuple[Listener, ...] = ()
 
     @property
     def by_kind(self) -> list[tuple[Listener, ...]]:
         """The sockets, grouped by kind in the reactor's order."""
-        return [self.peers, self.clients, self.readers, (self.admin,)]
+        return [self.peers, self.clients, self.readers, (self.admin,), self.resp]
 
     @classmethod
     def open(cls, settings: NodeSettings, world: World) -> Self:
@@ -60,11 +61,12 @@ class Listeners:
                 opened.append(clients[-1])
             readers = (bind(settings.listen_pg_read),) if settings.listen_pg_read else ()
             admin = bind(settings.listen_admin)
+            resp = (bind(settings.listen_resp),) if settings.listen_resp else ()
         except BaseException:
             for listener in opened:
                 listener.close()
             raise
-        return cls(tuple(peers), tuple(clients), readers, admin)
+        return cls(tuple(peers), tuple(clients), readers, admin, resp)
 
     def close(self) -> None:
         """Close the listening sockets. Established connections stay open."""

@@ -35,6 +35,7 @@
 /// 16384 shard groups, and descriptors of distributed and reference tables
 /// 32768 the list of nodes, joins, changes of a group's members, and snapshots
 /// 65536 fragments of distributed plans
+/// 131072 descriptors of tables with key prefixes; the `phantom` functions; control messages of the cache
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -52,6 +53,7 @@ pub const FEATURES: u64 = 1
     | TABLE_LOCKS
     | FRAGMENTS
     | SHARDS
+    | CACHE
     | MEMBERS;
 
 /// Feature bit: heartbeats summarise idle groups.
@@ -84,6 +86,8 @@ const TABLE_LOCKS: u64 = 8192;
 const SHARDS: u64 = 16_384;
 /// Feature bit: a node runs fragments for other gateways.
 const FRAGMENTS: u64 = 65_536;
+/// Feature bit: key prefixes of tables, and the cache of the Redis protocol.
+const CACHE: u64 = 131_072;
 /// Feature bit: nodes join and leave, and groups change their members.
 pub const MEMBERS: u64 = 32_768;
 

@@ -5,6 +5,7 @@
 
 mod node;
 mod reactor;
+mod resp;
 mod security;
 
 use phantom_sql::settings::{POSTGRES_VERSION, Settings};
@@ -30,6 +31,8 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("POSTGRES_VERSION", POSTGRES_VERSION)?;
     module.add_function(wrap_pyfunction!(is_password, module)?)?;
     module.add_function(wrap_pyfunction!(check_setting, module)?)?;
+    module.add_function(wrap_pyfunction!(resp::kv_id, module)?)?;
+    module.add_class::<resp::Resp>()?;
     module.add_class::<node::NodeCore>()?;
     module.add_class::<security::Security>()?;
     module.add_class::<reactor::Reactor>()

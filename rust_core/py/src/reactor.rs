@@ -28,7 +28,7 @@ const DAMAGED: i32 = 6;
 
 /// The sockets of a node and the thread that serves them.
 #[pyclass(frozen, module = "phantomdb._core")]
-pub struct Reactor(thread::Reactor);
+pub struct Reactor(pub(crate) thread::Reactor);
 
 fn end_process(error: &Error) {
     let code = if error.sqlstate == sqlstate::DATA_CORRUPTED { DAMAGED } else { DISK_FAILED };
@@ -46,6 +46,16 @@ fn own(fd: RawFd) -> OwnedFd {
     unsafe { OwnedFd::from_raw_fd(fd) }
 }
 
+/// How a connection authenticates, and the role or the reason for a refusal.
+pub(crate) fn trust_of(admission: Admission) -> (&'static str, String) {
+    match admission {
+        Admission::Anyone => ("anyone", String::new()),
+        Admission::Role(role) => ("certified", role),
+        Admission::Password(_) => ("encrypted", String::new()),
+        Admission::Nobody(why) => ("nobody", why.message.clone()),
+    }
+}
+
 fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
     let bytes = |bytes: &[u8]| PyBytes::new(py, bytes);
     match event {
@@ -55,7 +65,10 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
             ("election_due", groups).into_pyobject(py)
         }
         Event::Control(peer, message) => ("control", peer.0, bytes(&message)).into_pyobject(py),
-        Event::Ended(token, outcome) => ("ended", token, bytes(&outcome)).into_pyobject(py),
+        Event::Resp(event) => crate::resp::tuple_of(py, event),
+        Event::Ended(token, outcome) | Event::Results(token, outcome) => {
+            ("ended", token, bytes(&outcome)).into_pyobject(py)
+        }
         Event::Session(session, number, kind, body) => {
             ("session", session, number, kind, bytes(&body)).into_pyobject(py)
         }
@@ -72,12 +85,7 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
             ("distrusted", with, dialled, why).into_pyobject(py)
         }
         Event::Http { conn, from, admission, request } => {
-            let (trust, said) = match admission {
-                Admission::Anyone => ("anyone", String::new()),
-                Admission::Role(role) => ("certified", role),
-                Admission::Password(_) => ("encrypted", String::new()),
-                Admission::Nobody(why) => ("nobody", why.message.clone()),
-            };
+            let (trust, said) = trust_of(admission);
             let Request { method, path, query, headers, body } = request;
             ("http", conn.number(), from, trust, said, method, path, query, headers, bytes(&body))
                 .into_pyobject(py)
@@ -97,7 +105,7 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
 impl Reactor {
     #[staticmethod]
     fn start(
-        doors: [Vec<RawFd>; 4],
+        doors: [Vec<RawFd>; 5],
         slots: (usize, usize, usize),
         startup_s: f64,
         handshake_s: f64,
@@ -107,7 +115,7 @@ impl Reactor {
         let listening = |(fds, kind): (Vec<RawFd>, Kind)| {
             fds.into_iter().map(move |fd| Listening { socket: own(fd), kind })
         };
-        let kinds = [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators];
+        let kinds = [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators, Kind::Resp];
         let listening = doors.into_iter().zip(kinds).flat_map(listening).collect();
         let (peers_max, clients_max, operators_max) = slots;
         let limits = Limits {
@@ -207,6 +215,10 @@ impl Reactor {
 
     fn run(&self, token: u64, text: String) {
         self.say(Command::Run(token, text));
+    }
+
+    fn sql(&self, token: u64, command: &[u8]) {
+        self.say(Command::Sql(token, command.to_vec()));
     }
 
     fn commit(&self, number: u64, commands: Vec<u8>) {

@@ -17,6 +17,7 @@ use phantom_node::commit;
 use phantom_node::control;
 use phantom_node::core::NodeCore;
 use phantom_node::runtime::{Runtime, Waker};
+use phantom_wire::resp::Usage;
 
 use crate::connections::{Connections, Endings, Kind, Laps, Limits, Security};
 use crate::idle_poll::IdlePoll;
@@ -81,6 +82,7 @@ pub struct World {
 /// The control plane's handle to a reactor.
 pub struct Reactor {
     shared: Arc<Shared>,
+    resp_usage: (Arc<Usage>, Arc<dyn Clock>),
 }
 
 impl Reactor {
@@ -114,6 +116,7 @@ impl Reactor {
         });
         net.watch(shared.waker.fd().expect("it was made with one"))?;
         shared.news.rest();
+        let resp_usage = (connections.resp_usage(), Arc::clone(&world.clock));
         let thread = Thread {
             shared: Arc::clone(&shared),
             net,
@@ -125,7 +128,12 @@ impl Reactor {
             idle: IdlePoll::default(),
         };
         spawner.spawn("reactor", 0, Box::new(move || thread.run()));
-        Ok(Self { shared })
+        Ok(Self { shared, resp_usage })
+    }
+
+    /// The Redis listener's counters and uses of keys, and the clock that times those uses.
+    pub fn resp_usage(&self) -> (Arc<Usage>, Arc<dyn Clock>) {
+        self.resp_usage.clone()
     }
 
     /// Hands the reactor the core and its worker runtime. `view` returns a snapshot from now on.
@@ -364,8 +372,12 @@ impl Thread {
     fn tell(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
         let mut events = self.connections.take_events();
         events.extend(slow);
-        let needs_status =
-            |it: &Event| !matches!(it, Event::Core(event) if commit::is_report(event));
+        // Events that come with every commit or Redis command say nothing of the status.
+        let needs_status = |event: &Event| match event {
+            Event::Core(event) => !commit::is_report(event),
+            Event::Resp(_) | Event::Results(..) => false,
+            _ => true,
+        };
         if self.pace.turned(now, moved, events.iter().any(needs_status)) {
             self.show(now);
         }

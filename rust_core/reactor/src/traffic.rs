@@ -12,6 +12,7 @@ use phantom_node::session::SessionId;
 use phantom_wire::http::{Request, Response};
 use phantom_wire::pg::Admission;
 
+use crate::connections::{RespCommand, RespEvent};
 use crate::net::{ConnId, ListenerId};
 
 /// A link's random ID, chosen by the dialling node and sent on both streams.
@@ -28,6 +29,10 @@ pub enum Event {
     Control(NodeId, Vec<u8>),
     /// The completion of a command with a token, such as a read, write or barrier: token and CBOR.
     Ended(u64, Vec<u8>),
+    /// The completion of `Command::Sql`: token and CBOR.
+    Results(u64, Vec<u8>),
+    /// An event of the Redis listener.
+    Resp(RespEvent),
     /// A session requests a decision: the session, its event number, the kind, and CBOR.
     Session(SessionId, u64, &'static str, Vec<u8>),
     /// The first message on an incoming peer connection. Answered by `Say` or `Adopt`.
@@ -119,6 +124,10 @@ pub enum Command {
     Barrier(u64, GroupId),
     /// Runs a statement as the first role: a token, and its text.
     Run(u64, String),
+    /// Opens, uses or closes an internal session: a token, and the command as CBOR.
+    Sql(u64, Vec<u8>),
+    /// A command for the Redis listener.
+    Resp(RespCommand),
     /// Lists the temporary schemas and their owners: a token.
     TemporarySchemas(u64),
     /// Asks for the distributed and reference tables of all databases: a token.

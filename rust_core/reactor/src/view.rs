@@ -1,7 +1,8 @@
 //! Snapshots of a node's status, published at the end of a turn.
 //!
 //! Readers and the reactor never wait for each other's work. A snapshot is at least as new as every
-//! event delivered before it is read, except the reports of commits. Otherwise it lags by a few milliseconds at most.
+//! event delivered before it is read, except reports of commits, Redis commands and SQL results.
+//! Otherwise it lags by a few milliseconds at most.
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! A strict procedure's kernel never sees NULL. No kernel sees a row outside the selection, so only
 //! selected rows can raise errors.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use phantom_base::{Map, Random, Result, SeededRandom, Set};
@@ -43,6 +43,10 @@ pub struct Draws {
     pub(crate) sequences: Sequences,
     /// Who can be signalled; `None` where nobody can.
     sessions: Option<Arc<Reach>>,
+    /// `phantom.clock()`: the cluster's time in Unix milliseconds.
+    pub(crate) clock_ms: Option<i64>,
+    /// `phantom.row_version()`: set while a point plan returns a stored row.
+    pub(crate) row_version: Cell<Option<i64>>,
 }
 
 /// The sessions that an evaluation can signal.
@@ -68,8 +72,18 @@ impl Reach {
 impl Draws {
     /// Those that follow from a source.
     pub fn of(source: &mut dyn Random) -> Self {
-        let random = RefCell::new(SeededRandom::drawn(source));
-        Self { random, sequences: Sequences::default(), sessions: None }
+        Self { random: RefCell::new(SeededRandom::drawn(source)), ..Self::default() }
+    }
+
+    /// Sets the cluster's time, in Unix milliseconds.
+    #[must_use]
+    pub fn at(self, clock_ms: u64) -> Self {
+        Self { clock_ms: Some(clock_ms.cast_signed()), ..self }
+    }
+
+    /// Sets the version of the row that is being returned.
+    pub fn set_row_version(&self, version: Option<u64>) {
+        self.row_version.set(version.map(u64::cast_signed));
     }
 
     /// Lets it signal sessions.
@@ -122,7 +136,8 @@ impl Default for Draws {
     /// The same numbers each time: for what draws none.
     fn default() -> Self {
         let random = RefCell::new(SeededRandom::new(0));
-        Self { random, sequences: Sequences::default(), sessions: None }
+        let (sequences, row_version) = (Sequences::default(), Cell::default());
+        Self { random, sequences, sessions: None, clock_ms: None, row_version }
     }
 }
 

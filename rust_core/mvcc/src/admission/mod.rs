@@ -381,6 +381,15 @@ impl Admissions {
         }
     }
 
+    /// Whether `read` would queue a read of this key at timestamp `r`.
+    pub fn is_committing(&self, key: &[u8], r: Timestamp) -> bool {
+        let is_below = |owner: Owner| self.proposed.get(&owner).is_some_and(|commit| *commit <= r);
+        let is_held = |queue: &Queue| queue.holders().any(|(holder, _)| is_below(holder));
+        !self.proposed.is_empty()
+            && (self.wide.iter().copied().any(is_below)
+                || self.queues.get(key).is_some_and(is_held))
+    }
+
     /// Admits a read at timestamp `r`. Returns false, and queues the read, if a proposed commit at
     /// or below `r` touches its keys.
     pub fn read(&mut self, request: RequestId, reads: &Reads, r: Timestamp) -> bool {

@@ -12,6 +12,10 @@ impl Replica for Replication {
         self.tick_hlc()
     }
 
+    fn clock_ms(&mut self) -> u64 {
+        self.clock_now().ms()
+    }
+
     fn leader(&self, group: GroupId) -> NodeId {
         Self::leader(self, group)
     }

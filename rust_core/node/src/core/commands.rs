@@ -204,6 +204,8 @@ impl NodeCore {
     /// Starts processing a client's bytes, and returns how many were consumed. The next `poll`
     /// sends the work of all clients to the groups together.
     pub fn feed_session(&mut self, id: SessionId, bytes: &[u8]) -> usize {
+        // The node may have slept, and a statement without tables reads the clock at once.
+        self.replication.clock_now();
         let now = self.clock.monotonic_ns();
         let (sessions, mut below) = self.split(now);
         sessions.feed(&mut below, id, bytes)

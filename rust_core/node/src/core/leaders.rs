@@ -34,6 +34,11 @@ impl Leaders {
         (self.groups.values().map(GroupLeader::count).sum(), self.shared.repeats)
     }
 
+    /// The leader state of a group, if there is any, and the state that all leaders share.
+    pub fn get(&self, group: GroupId) -> Option<(&GroupLeader, &Shared)> {
+        Some((self.groups.get(&group)?, &self.shared))
+    }
+
     /// Up to where versions may be collected.
     pub fn horizon(&self) -> &Arc<Horizon> {
         &self.shared.horizon

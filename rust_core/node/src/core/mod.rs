@@ -6,6 +6,7 @@
 //!
 //! - `commands`: input between two turns
 //! - `carry`: executes the effects of the gateway and the leaders
+//! - `keys`: statements and lookups for the Redis protocol
 //! - `leaders`: the leader state of each group
 //! - `adapters`: their synchronous interface to replication
 //! - `barriers`: the core's own read barriers
@@ -23,6 +24,7 @@ mod carry;
 mod collection;
 mod commands;
 mod counts;
+mod keys;
 mod leaders;
 mod records;
 mod replicas;
@@ -39,6 +41,7 @@ use phantom_vfs::{Pending, Vfs, WatchedFs};
 
 use self::barriers::{ASK_AGAIN_NS, OwnBarriers, Purpose};
 use self::collection::Collection;
+pub use self::keys::{KeyAccess, KeyStore};
 use self::leaders::Leaders;
 pub use self::records::RecordWatcher;
 use self::replicas::Current;
@@ -76,6 +79,8 @@ pub struct Effects {
     pub control: Vec<(NodeId, Vec<u8>)>,
     /// Results of the control plane's reads, writes, barriers and statements: token and CBOR.
     pub rows: Vec<(u64, Vec<u8>)>,
+    /// Results of the calls of the control plane's sessions: token and CBOR.
+    pub results: Vec<(u64, Vec<u8>)>,
     /// Events that need a decision, from sessions that have no connection.
     pub asked: Vec<(SessionId, SessionEvent)>,
     /// Groups without a leader, whose timers have run out.
@@ -241,9 +246,11 @@ impl NodeCore {
         let mut effects = std::mem::take(&mut self.pending);
         effects.asked = own.asked;
         effects.rows.extend(own.ended);
+        effects.results = own.results;
         // Statements may have queued more output since replication's turn.
         effects.out = self.replication.outgoing();
         effects.sessions = self.sessions.take_notified();
+        effects.sessions.extend(own.called);
         if self.sessions.take_has_left() {
             effects.events.push(control::encode_tables_left());
         }
@@ -356,6 +363,7 @@ impl NodeCore {
 
     fn split(&mut self, now: Nanos) -> (&mut Sessions, Below<'_>) {
         self.renew_role(now);
+        self.sessions.clock_ms = self.replication.hlc().ms();
         let wall_us = i64::try_from(self.clock.wall_ns() / 1_000).unwrap_or(i64::MAX) - EPOCH_US;
         let below = Below {
             gateway: &mut self.gateway,

@@ -196,7 +196,8 @@ pub(super) fn query_job(
     let Query { mut is_point, call, eval, defers } = query;
     // A point plan's writes must fit one entry, and are not much larger than the call.
     is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
-    let mut eval = EvalContext { draws: Draws::of(&mut context.shared.random), ..eval };
+    let draws = Draws::of(&mut context.shared.random).at(context.replica.clock_ms());
+    let mut eval = EvalContext { draws, ..eval };
     let database = eval.format.names.database();
     if matches!(call, Call::Remote { .. }) {
         use_local_names(&context.shared.catalog, &mut eval, own)?;

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, Timestamp};
+use phantom_base::{Error, Result, Term, Timestamp};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::{FIRST_SET, RelationId};
-use phantom_mvcc::{Own, Reader, Reads, Seen, View};
-use phantom_sql::catalog::Object;
+use phantom_mvcc::{Overlay, Own, Reader, Reads, Seen, View};
+use phantom_sql::catalog::{Object, Table};
 use phantom_sql::execute::StoredRow;
 use phantom_types::{Batch, Share, ValueRef};
 
@@ -16,7 +16,7 @@ use super::commit::Put;
 use super::shared::stale_schema;
 use super::transactions::outcomes;
 use super::work::{Expected, Reply, RowPut, RowSpan, Rows, SystemRows};
-use super::{Context, GroupLeader, RequestId};
+use super::{Context, GroupLeader, RequestId, Shared};
 use crate::catalog::{number_key, schema_row};
 use crate::columns;
 
@@ -193,6 +193,27 @@ pub(super) fn keys(puts: &[RowPut]) -> Vec<Vec<u8>> {
 }
 
 impl GroupLeader {
+    /// A reader of a table at a barrier that has just opened, unless a read would have to wait for this leader
+    /// to become ready, or be bound again. Its keys must also pass `is_committing`.
+    pub fn reader_at_once(
+        &self,
+        shared: &Shared,
+        table: &Table,
+        (stamp, term): (Timestamp, Term),
+    ) -> Option<Reader> {
+        let version = shared.catalog.schema_version(self.set(), table.oid, &Overlay::default());
+        if self.term != Some(term) || !self.is_ready || version != Some(table.version) {
+            return None;
+        }
+        let reading = shared.horizon.read(self.group, stamp, &Arc::default())?;
+        Some(Reader::new(Arc::clone(&shared.engine), reading))
+    }
+
+    /// Whether a read of a key at `stamp` would wait for a commit in flight or a prepared part.
+    pub fn is_committing(&self, key: &[u8], stamp: Timestamp) -> bool {
+        self.admissions.is_committing(key, stamp)
+    }
+
     pub(super) fn system_rows(
         &mut self,
         context: &mut Context<'_>,

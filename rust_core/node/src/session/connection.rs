@@ -21,7 +21,7 @@ impl Sessions {
         from: &str,
         secret: u32,
     ) -> Result<SessionId, Error> {
-        if self.live.len() >= self.limit {
+        if self.live.len() - self.own.len() >= self.limit {
             let message = "sorry, too many clients already";
             return Err(
                 Error::new(sqlstate::TOO_MANY_CONNECTIONS, message).with_severity(Severity::Fatal)

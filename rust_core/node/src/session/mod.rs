@@ -19,7 +19,7 @@
 //! sequences          `setval`
 //! roles              logins and privileges
 //! temporary          the schemas of temporary tables
-//! own                the control plane's statements
+//! own                internal sessions
 //! internal_requests  requests sent before a statement runs
 //! ```
 
@@ -83,7 +83,7 @@ pub enum Protocol {
 }
 
 pub use decisions::SessionEvent;
-pub use own::OwnNews;
+pub use own::{OwnNews, Recipient};
 pub use plans::CatalogWait;
 pub use roles::logins::Logins;
 pub use state::SessionOut;
@@ -161,8 +161,10 @@ pub struct Sessions {
     /// The source of randomness for volatile functions.
     random: SeededRandom,
     logins: Logins,
-    /// Sessions that run a statement for the control plane.
-    own: Map<SessionId, own::Own>,
+    /// The internal sessions.
+    own: own::OwnSessions,
+    /// The cluster's time in Unix milliseconds, for statements that read no table.
+    pub(crate) clock_ms: u64,
     /// The node's incarnation: the count of its starts.
     life: u32,
     /// Whether a session has ended that may have left an orphaned temporary schema.
@@ -209,7 +211,8 @@ impl Sessions {
             own_catalogs: OWN_CATALOGS,
             random: SeededRandom::new(node.into()),
             logins: Logins::new(Vec::new(), [0; 32]),
-            own: Map::new(),
+            own: own::OwnSessions::default(),
+            clock_ms: 0,
             life: 0,
             has_left: false,
             is_standby: false,

@@ -219,8 +219,9 @@ impl Statement {
         let snapshot = self.query.read_ts().filter(|_| !self.is_unfenced);
         let read_ts = snapshot.unwrap_or(fences.at());
         let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
+        let clock_ms = flows.context.replication.clock_now().ms();
         let node = &mut *flows.context.node;
-        let draws = Draws::of(&mut node.random);
+        let draws = Draws::of(&mut node.random).at(clock_ms);
         draws.add(self.values.clone());
         let meter = Meter::of_query(&node.memory, Arc::clone(&self.is_cancelled));
         let has_choice = planned.tables.len() > 1 || planned.query.analysis.is_some();

@@ -29,11 +29,7 @@ impl Connections {
                 self.adopt(net, (conn, peer, link, stream), message, now);
             }
             Command::Close(id) => {
-                let is_client = matches!(
-                    self.conns.get(id),
-                    Some(Conn { part: Part::Arrived(_) | Part::Client(_) | Part::Refused(_), .. })
-                );
-                if !is_client {
+                if !self.conns.get(id).is_some_and(|conn| conn.part.is_client()) {
                     self.close(net, id, &Ending::Unwanted, now);
                 }
             }
@@ -51,6 +47,7 @@ impl Connections {
                 }
                 (self.board.profile, self.board.described_at) = (profile, now);
             }
+            Command::Resp(command) => self.obey_resp(net, command, now),
             Command::Cut(peer) => self.link_down(net, peer, &Ending::Unwanted, now),
             Command::SetPeers(peers) => {
                 for peer in self.core.as_mut().map(|core| core.set_peers(peers)).unwrap_or_default()
@@ -103,6 +100,10 @@ impl Connections {
             Command::Run(token, text) => core.run(token, &text),
             // A commit whose commands do not decode expires, and is recovered.
             Command::Commit(number, commands) => drop(core.command_commit(number, &commands)),
+            Command::Sql(token, command) => {
+                let result = core.command_session(token, &command);
+                self.events.extend(result.map(|result| Event::Results(token, result)));
+            }
             Command::LockWaits(token) => core.lock_waits(token),
             Command::BreakDeadlock(token, group, txn, request) => {
                 core.break_deadlock(token, group, txn, request);

@@ -26,6 +26,8 @@ pub enum Kind {
     Clients,
     /// PostgreSQL clients whose sessions start read-only.
     Readers,
+    /// Clients that speak Redis's protocol.
+    Resp,
     /// HTTP clients of the admin API.
     Operators,
     /// Other nodes.
@@ -76,7 +78,7 @@ impl Entrance {
     fn quota(&mut self, kind: Kind) -> &mut Quota {
         match kind {
             Kind::Operators => &mut self.operators,
-            Kind::Clients | Kind::Readers => &mut self.clients,
+            Kind::Clients | Kind::Readers | Kind::Resp => &mut self.clients,
             Kind::Peers => &mut self.peers,
         }
     }
@@ -84,7 +86,7 @@ impl Entrance {
     fn is_full(&self, kind: Kind) -> bool {
         let quota = match kind {
             Kind::Operators => self.operators,
-            Kind::Clients | Kind::Readers => self.clients,
+            Kind::Clients | Kind::Readers | Kind::Resp => self.clients,
             Kind::Peers => self.peers,
         };
         quota.taken >= quota.slots
@@ -153,9 +155,10 @@ impl Entrance {
 
     fn of_clients(&mut self) -> impl Iterator<Item = (ListenerId, &mut ListenerState)> {
         let all = self.states.iter_mut().enumerate();
-        all.filter(|(_, state)| matches!(state.kind, Kind::Clients | Kind::Readers)).map(
-            |(at, state)| (ListenerId(u32::try_from(at).expect("a handful of listeners")), state),
-        )
+        all.filter(|(_, state)| matches!(state.kind, Kind::Clients | Kind::Readers | Kind::Resp))
+            .map(|(at, state)| {
+                (ListenerId(u32::try_from(at).expect("a handful of listeners")), state)
+            })
     }
 }
 
@@ -245,6 +248,7 @@ impl Connections {
             Kind::Peers => (Part::Greeting(Greeting::new(None)), handshake_ns),
             Kind::Operators => (Part::Operator(Box::default()), handshake_ns),
             Kind::Clients => (Part::Arrived(session::Protocol::Pg), startup_ns),
+            Kind::Resp => (Part::Resp(Box::default()), startup_ns),
             Kind::Readers => (Part::Arrived(session::Protocol::PgRead), startup_ns),
         };
         socket.deadline = Some(now + patience);

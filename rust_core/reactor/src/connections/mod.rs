@@ -22,6 +22,7 @@
 //! entrance   listeners and connection limits
 //! security   encryption and authentication policy
 //! client     a client's connection and its session
+//! resp       a Redis client's connection
 //! operators  HTTP connections of the admin listener
 //! greeting   the handshake between nodes
 //! link       the streams between two nodes
@@ -40,6 +41,7 @@ mod greeting;
 mod link;
 mod operators;
 mod reading;
+mod resp;
 mod security;
 mod socket;
 mod turn;
@@ -63,6 +65,8 @@ pub use entrance::Kind;
 use greeting::Greeting;
 use link::{Links, Stream};
 use operators::{Board, Operator};
+use resp::RespClient;
+pub use resp::{RespCommand, RespEvent};
 pub use security::Security;
 use socket::Socket;
 pub use turn::{Laps, Turn};
@@ -114,10 +118,17 @@ enum Part {
     /// A client that has sent nothing yet, with its listener's protocol.
     Arrived(Protocol),
     Client(Client),
+    Resp(Box<RespClient>),
     Refused(Refused),
     Greeting(Greeting),
     Stream(Stream),
     Operator(Box<Operator>),
+}
+
+impl Part {
+    fn is_client(&self) -> bool {
+        matches!(self, Self::Arrived(_) | Self::Client(_) | Self::Resp(_) | Self::Refused(_))
+    }
 }
 
 #[derive(Debug)]
@@ -138,6 +149,7 @@ enum Fate {
 }
 
 /// The shared state that a step of one connection can use.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 struct Hands<'a> {
     net: &'a mut dyn Net,
     core: Option<&'a mut NodeCore>,
@@ -146,6 +158,7 @@ struct Hands<'a> {
     limits: Limits,
     security: &'a Security,
     board: &'a mut Board,
+    resp: &'a mut resp::Listener,
     now: Nanos,
     is_starting: bool,
     is_draining: bool,
@@ -153,12 +166,17 @@ struct Hands<'a> {
     stirred: bool,
     /// The session that the connection has now.
     opened: Option<SessionId>,
+    /// The session that it has given up.
+    closed: Option<SessionId>,
+    /// The connection has more work, for the next turn.
+    serves_again: bool,
 }
 
 /// All connections of a node.
 pub struct Connections {
     limits: Limits,
     board: Board,
+    resp: resp::Listener,
     security: Security,
     entrance: Entrance,
     conns: Slots<Conn>,
@@ -195,6 +213,7 @@ impl Connections {
             limits,
             security: Security::default(),
             board: Board::default(),
+            resp: resp::Listener::default(),
             entrance: Entrance::new(&limits),
             conns: Slots::default(),
             core: None,
@@ -338,11 +357,14 @@ impl Connections {
             limits: self.limits,
             security: &self.security,
             board: &mut self.board,
+            resp: &mut self.resp,
             now,
             is_starting: self.is_starting,
             is_draining: self.drain_until.is_some(),
             stirred: false,
             opened: None,
+            closed: None,
+            serves_again: false,
         };
         (&mut self.conns, hands)
     }
@@ -359,8 +381,14 @@ impl Connections {
         let Some(conn) = conns.get_mut(id) else { return };
         let fate = step(conn, &mut hands)
             .unwrap_or_else(|error| Fate::Closes(Ending::of(&error, conn.socket.filter())));
-        let (stirred, opened) = (hands.stirred, hands.opened);
+        let Hands { stirred, opened, closed, serves_again, .. } = hands;
         self.stirred |= stirred;
+        if serves_again {
+            self.to_write.insert(id);
+        }
+        if let Some(session) = closed {
+            self.sessions.remove(&session);
+        }
         if let Some(session) = opened {
             self.sessions.insert(session, id);
         }
@@ -376,6 +404,7 @@ impl Connections {
         let Some(Conn { socket, part, is_queued }) = self.conns.get_mut(id) else { return };
         let wants_bytes = match part {
             Part::Client(client) => client.wants_bytes(),
+            Part::Resp(client) => client.wants_bytes(),
             Part::Arrived(_) | Part::Refused(_) => true,
             Part::Operator(operator) => operator.wants_bytes(),
             Part::Greeting(greeting) => greeting.wants_bytes(),
@@ -444,6 +473,7 @@ impl Connections {
         let asked = effects.asked.into_iter();
         events.extend(asked.map(|(id, it)| Event::Session(id, it.id, it.kind, it.body)));
         events.extend(effects.rows.into_iter().map(|(token, end)| Event::Ended(token, end)));
+        events.extend(effects.results.into_iter().map(|(token, it)| Event::Results(token, it)));
         for (peer, stream) in effects.out {
             if let Some(id) = self.links.conn(peer, stream)
                 && self.conns.get(id).is_some_and(|conn| conn.socket.may_write)
@@ -467,6 +497,7 @@ impl Connections {
     fn serve(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
         self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
             Part::Client(client) => client.serve(socket, hands),
+            Part::Resp(client) => client.serve(socket, hands),
             Part::Arrived(_) if hands.is_draining => Ok(Fate::Closes(Ending::Drained)),
             _ => Ok(Fate::Stays),
         });
@@ -487,6 +518,7 @@ impl Connections {
         let mut has_more = false;
         self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
             Part::Client(client) => client.serve(socket, hands),
+            Part::Resp(client) => client.serve(socket, hands),
             Part::Arrived(_) => {
                 // Only the filter can have output yet, such as a TLS handshake.
                 socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
@@ -540,10 +572,7 @@ impl Connections {
     }
 
     fn clients(&self) -> Vec<ConnId> {
-        let is_client = |id: &ConnId| {
-            let part = self.conns.get(*id).map(|conn| &conn.part);
-            matches!(part, Some(Part::Arrived(_) | Part::Client(_) | Part::Refused(_)))
-        };
+        let is_client = |id: &ConnId| self.conns.get(*id).is_some_and(|conn| conn.part.is_client());
         self.conns.ids().into_iter().filter(is_client).collect()
     }
 
@@ -575,6 +604,7 @@ impl Connections {
                     self.stirred = true;
                 }
             }
+            Part::Resp(client) => self.resp_closed(id, &client),
             Part::Greeting(Greeting { dial: Some(token), .. }) => {
                 let is_refused = matches!(why, Ending::BadTls(_));
                 let why = why.to_string();

@@ -77,6 +77,7 @@ impl Connections {
                 Part::Operator(operator) => operator.read(socket, hands),
                 Part::Arrived(listener) => client::greet(*listener, part, socket, hands),
                 Part::Client(client) => client.read(socket, hands),
+                Part::Resp(client) => client.read(socket, hands),
                 Part::Refused(refused) => refused.read(socket, hands),
                 Part::Greeting(greeting) => greeting.read(socket, hands),
                 Part::Stream(stream) => stream.read(socket, hands),

@@ -48,7 +48,7 @@ impl Filter {
         Self::ProtocolDetector(ProtocolDetector::new(certificates))
     }
 
-    /// A filter for an HTTP client, which uses TLS from its first byte or not at all.
+    /// A filter for an HTTP or Redis client, which uses TLS from its first byte or not at all.
     pub fn http(certificates: &Arc<Certificates>) -> Self {
         Self::ProtocolDetector(ProtocolDetector::http(certificates))
     }

@@ -13,7 +13,7 @@ use phantom_types::format;
 use super::check::validating;
 use super::column::Constraints;
 use super::key::key_of_rows;
-use super::{Binder, inner, words};
+use super::{Binder, inner, table_options, words};
 use crate::catalog::{Column, ColumnDefault, Deferral, Identity, Sequence, Table};
 use crate::execute::scalar::{NoColumns, Scope};
 use crate::schema::{
@@ -232,6 +232,12 @@ impl Binder<'_> {
             }
             (AlterTableType::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
                 Ok(vec![Action::SetType(self.new_type(definition, &command.name, of)?)])
+            }
+            (AlterTableType::AtSetRelOptions, Some(Node::List(list))) => {
+                table_options::actions(&list.items, true)
+            }
+            (AlterTableType::AtResetRelOptions, Some(Node::List(list))) => {
+                table_options::actions(&list.items, false)
             }
             _ => Ok(vec![self.action(command, of)?]),
         }

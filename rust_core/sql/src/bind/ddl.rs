@@ -7,7 +7,7 @@ use phantom_types::TypeId;
 
 use super::column::{Constraints, Key};
 use super::temporary::on_commit;
-use super::{Binder, inner, string_of, strings_of, words};
+use super::{Binder, inner, string_of, strings_of, table_options, words};
 use crate::catalog::{Column, Deferral, Referential};
 use crate::foreign_keys::NewForeignKey;
 use crate::parse;
@@ -39,6 +39,7 @@ impl Binder<'_> {
             foreign_keys: Vec::new(),
             if_not_exists: create.if_not_exists,
             on_commit,
+            prefixes: table_options::prefixes(&create.options)?,
             position: parse::position_of(self.text, range.location),
         };
         let mut found = Constraints::default();
@@ -316,7 +317,9 @@ pub(super) fn refuse_absent_options(
         _ if create.partspec.is_some() => "PARTITION BY",
         _ if !create.inh_relations.is_empty() => "INHERITS",
         _ if create.of_typename.is_some() => "CREATE TABLE OF",
-        _ if !create.options.iter().all(is_of_storage) => "WITH options of a table",
+        _ if !create.options.iter().all(|it| is_of_storage(it) || table_options::is_own(it)) => {
+            "WITH options of a table"
+        }
         _ if !create.tablespacename.is_empty() => "TABLESPACE",
         _ if !create.access_method.is_empty() => "USING an access method",
         _ => return Ok(()),

@@ -14,6 +14,21 @@ use super::{Binder, builtin, foreign, inner, strings_of};
 use crate::bound::{Expr, ExprKind};
 use crate::window_functions;
 
+/// Whether the schema `phantom` has a function of this name.
+fn is_own(name: &str) -> bool {
+    catalog::procedures_named(&format!("phantom.{name}")).next().is_some()
+}
+
+/// Whether a call has a clause that only aggregates take.
+fn is_aggregating(call: &protobuf::FuncCall) -> bool {
+    call.agg_star || call.agg_distinct || call.agg_filter.is_some() || !call.agg_order.is_empty()
+}
+
+/// Whether a call has nothing but its arguments.
+fn is_plain(call: &protobuf::FuncCall) -> bool {
+    !(is_aggregating(call) || call.func_variadic || call.over.is_some())
+}
+
 impl Binder<'_> {
     /// Binds `name(..)`.
     pub(super) fn function_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
@@ -21,6 +36,10 @@ impl Binder<'_> {
         let name = match self.at(call.location, qualified(&words, self.database()))? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
             (_, name) if set_named(call).is_some() => name.to_owned(),
+            (Some("phantom"), name) if is_own(name) && is_plain(call) => {
+                let arguments = self.arguments(name, call)?;
+                return self.call_by_name(&[&format!("phantom.{name}")], arguments, call.location);
+            }
             (Some(schema), name) => {
                 self.at(call.location, self.check_schema(schema))?;
                 return Err(self.no_function_in(schema, name, call)?);
@@ -46,10 +65,7 @@ impl Binder<'_> {
         if set_named(call).is_some() {
             return self.listed_call(call, None);
         }
-        let is_aggregating = call.agg_star
-            || call.agg_distinct
-            || call.agg_filter.is_some()
-            || !call.agg_order.is_empty();
+        let is_aggregating = is_aggregating(call);
         if let ("row_to_json", [row], false) = (name.as_str(), call.args.as_slice(), is_aggregating)
             && let Some(object) = self.row_as_json(row)?
         {

@@ -82,6 +82,7 @@ impl Binder<'_> {
             steps.push(Step::of(text));
         }
         Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
+            prefixes: crate::catalog::KeyPrefixes::default(),
             name,
             columns: made,
             primary_key: Vec::new(),

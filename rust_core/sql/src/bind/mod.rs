@@ -64,6 +64,7 @@ mod shape;
 mod shown;
 mod split;
 mod sublink;
+mod table_options;
 mod temporary;
 #[cfg(test)]
 mod tests;

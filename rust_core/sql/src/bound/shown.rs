@@ -268,6 +268,7 @@ impl Printer<'_> {
                     self.inside(zone, Around::Other);
                     self.out.push(')');
                 }
+                (name, _) if name.starts_with("phantom.") => self.listed(name, arguments),
                 (name, _) => self.listed(&quoted(name), arguments),
             },
         }

@@ -4,6 +4,8 @@
 //! node may append fields, which an older one skips. Python reads the same bytes
 //! (`phantomdb/catalog/descriptors.py`).
 
+mod prefixes;
+
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
@@ -11,6 +13,7 @@ use phantom_base::{Error, Set, sqlstate};
 use phantom_types::{Datum, KEPT_SCHEMA, NO_TYPMOD, TypeId, format};
 
 use super::{Access, Check, Collation, Comment, Distribution, ForeignKey, Index, Sequence, View};
+pub use prefixes::KeyPrefixes;
 
 /// The format number of a table whose rows are written by themselves alone.
 const FORMAT: u32 = 1;
@@ -21,6 +24,8 @@ const FORMAT_WITH_RULES: u32 = 2;
 const FORMAT_WITH_FORMULAS: u32 = 3;
 /// That of a distributed or reference table.
 const FORMAT_DISTRIBUTED: u32 = 4;
+/// That of a table with key prefixes.
+const FORMAT_WITH_PREFIXES: u32 = 5;
 
 /// What a descriptor says it is of.
 const TABLE: u8 = 0;
@@ -238,6 +243,8 @@ pub struct Table {
     pub access: Access,
     /// Whether its rows are spread over shards.
     pub distribution: Distribution,
+    /// The keys of the Redis protocol that are bound to its rows.
+    pub prefixes: KeyPrefixes,
 }
 
 impl Table {
@@ -297,17 +304,19 @@ impl Table {
             (_, Some(_)) => VIEW,
             _ => TABLE,
         };
-        let says_distribution = self.distribution != Distribution::Local;
+        let says_prefixes = !self.prefixes.is_empty();
+        let says_distribution = says_prefixes || self.distribution != Distribution::Local;
         let says_access = says_distribution || self.access != Access::default();
         let says_view = says_access || self.view.is_some();
         let says_comments = says_view || !self.comments.is_empty();
         let says_all = has_rules || says_comments;
-        let more = [says_comments, says_view, says_access, says_distribution];
+        let more = [says_comments, says_view, says_access, says_distribution, says_prefixes];
         let fields = match () {
             () if says_all => 16 + more.into_iter().map(u64::from).sum::<u64>(),
             () => 11 + u64::from(self.sequence.is_some()),
         };
         let format = match () {
+            () if says_prefixes => FORMAT_WITH_PREFIXES,
             () if says_distribution => FORMAT_DISTRIBUTED,
             () if self.has_formulas() => FORMAT_WITH_FORMULAS,
             () if has_rules => FORMAT_WITH_RULES,
@@ -347,7 +356,12 @@ impl Table {
         } else if says_access {
             out.null()?;
         }
-        if says_distribution { self.distribution.write(out) } else { Ok(()) }
+        if self.distribution != Distribution::Local {
+            self.distribution.write(out)?;
+        } else if says_distribution {
+            out.null()?;
+        }
+        if says_prefixes { self.prefixes.write(out) } else { Ok(()) }
     }
 
     /// Whether an index of it is over an expression, or has a condition.
@@ -439,9 +453,9 @@ impl Table {
     fn read(input: &mut Decoder<'_>) -> Result<Result<Self, Error>, DecodeError> {
         let fields = counted(input)?;
         let format = input.u32()?;
-        if format > FORMAT_DISTRIBUTED {
+        if format > FORMAT_WITH_PREFIXES {
             let what = format!(
-                "table descriptor of format {format}; this release reads {FORMAT_DISTRIBUTED}, it"
+                "table descriptor of format {format}; this release reads {FORMAT_WITH_PREFIXES}, it"
             );
             return Ok(Err(Error::unsupported(what)));
         }
@@ -492,13 +506,27 @@ impl Table {
             table.read_rules(input)?;
         }
         table.read_more(input, fields, is_view)?;
-        let mut known = if says_all { fields.min(19) } else { 11 + u64::from(is_sequence) };
-        if format == FORMAT_DISTRIBUTED {
-            table.distribution = Distribution::read(input, &table)?;
-            known += 1;
-        }
+        let known = if says_all { fields.min(19) } else { 11 + u64::from(is_sequence) };
+        let known = known + table.read_placement(input, format)?;
         skip(input, fields, known)?;
         Ok(Ok(table))
+    }
+
+    /// Reads the distribution and the prefixes, if the format has them; returns the number of fields.
+    fn read_placement(&mut self, input: &mut Decoder<'_>, format: u32) -> Result<u64, DecodeError> {
+        if format < FORMAT_DISTRIBUTED {
+            return Ok(0);
+        }
+        if format == FORMAT_WITH_PREFIXES && input.datatype()? == Type::Null {
+            input.null()?;
+        } else {
+            self.distribution = Distribution::read(input, self)?;
+        }
+        if format == FORMAT_DISTRIBUTED {
+            return Ok(1);
+        }
+        self.prefixes = KeyPrefixes::read(input)?;
+        Ok(2)
     }
 }
 

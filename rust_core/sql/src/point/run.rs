@@ -290,7 +290,12 @@ impl PointRun<'_> {
         effect.count += 1;
         let seen = Seen::Version(stored.version);
         match &self.plan.query.command {
-            Command::Select => self.return_row(old.as_slice(), effect),
+            Command::Select => {
+                self.eval.draws.set_row_version(Some(stored.version.0));
+                let returned = self.return_row(old.as_slice(), effect);
+                self.eval.draws.set_row_version(None);
+                returned
+            }
             Command::Delete => {
                 self.leave(&old, key, None, effect)?;
                 let (table, key) = (table.clone(), key.to_vec());

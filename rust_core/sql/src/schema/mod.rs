@@ -20,7 +20,7 @@ use phantom_types::{TypeId, is_temporary};
 use crate::bound::IndexFormulas;
 use crate::catalog::{
     CatalogSnapshot, Check, Collation, Column, Comment, Database, Deferral, Formula, Identity,
-    KeyExpression, Sequence, Table, View,
+    KeyExpression, KeyPrefixes, Sequence, Table, View,
 };
 use crate::foreign_keys::NewForeignKey;
 
@@ -202,6 +202,8 @@ pub struct CreateTable {
     pub if_not_exists: bool,
     /// ON COMMIT, of a temporary one: its session sees to it.
     pub on_commit: OnCommit,
+    /// The key prefixes among its options.
+    pub prefixes: KeyPrefixes,
     /// Where its name stands in the text, for errors; 0 is not told.
     pub position: u32,
 }
@@ -317,6 +319,8 @@ pub enum Action {
     SetSchema(String),
     /// OWNER TO.
     SetOwner(String),
+    /// SET or RESET of a key prefix: the option's name, and its new value.
+    SetPrefix(&'static str, Option<String>),
     /// RENAME COLUMN: its name, and the new one.
     RenameColumn(String, String),
     /// ADD COLUMN.

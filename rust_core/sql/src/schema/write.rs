@@ -135,7 +135,7 @@ impl CreateView {
 impl CreateTable {
     fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
         let (schema, name) = &self.name;
-        out.array(10)?.str("create_table")?.str(schema)?.str(name)?;
+        out.array(11)?.str("create_table")?.str(schema)?.str(name)?;
         out.array(self.columns.len() as u64)?;
         for column in &self.columns {
             column.write(out)?;
@@ -162,7 +162,7 @@ impl CreateTable {
         out.array(self.checks.len() as u64)?;
         self.checks.iter().try_for_each(|check| check.write(out))?;
         out.bool(self.if_not_exists)?;
-        Ok(())
+        self.prefixes.write(out)
     }
 }
 
@@ -276,6 +276,7 @@ impl Action {
                 out.array(6)?.str("set_type")?.str(column)?.u32(ty.0)?.i32(*typmod)?;
                 out.str(collation.name())?.bool(*keeps_rows)?;
             }
+            Self::SetPrefix(name, value) => drop(out.encode(("set_prefix", name, value))?),
             Self::MoveRows(old) => drop(out.array(2)?.str("move_rows")?.str(old)?),
             Self::AddIndex(index) => {
                 out.array(2)?.str("add_index")?;

@@ -258,7 +258,10 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let persistence = if is_temporary(&table.schema) { "t" } else { "p" };
         let statistics = catalog.statistics(table);
         let count = statistics.and_then(|statistics| statistics.rows).map(|rows| rows as f32);
+        let options = table.prefixes.options().map(|(name, value)| format!("{name}={value}"));
+        let options: Vec<String> = options.collect();
         rows.add(&[
+            ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
             ("oid", table.oid.into()),
             ("relname", (&table.name).into()),
             ("relowner", table.access.owner.into()),

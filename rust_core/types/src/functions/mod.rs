@@ -6,6 +6,7 @@
 
 pub(crate) mod arrays;
 pub(crate) mod bytes;
+pub mod cache;
 pub(crate) mod cast;
 pub(crate) mod compare;
 pub(crate) mod digest;

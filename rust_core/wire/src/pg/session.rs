@@ -175,6 +175,11 @@ impl PgSession {
         self.phase = Phase::Ready;
     }
 
+    /// Moves an internal session to the database with this name and OID.
+    pub fn serve_in(&mut self, name: &str, database: u32) {
+        self.settings.enter_database(name, database);
+    }
+
     /// Resets the settings to those of a new session of `role`.
     pub(super) fn begin_as(&mut self, role: &str) {
         let names = self.settings.format().names.clone();

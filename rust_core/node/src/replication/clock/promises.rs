@@ -68,18 +68,24 @@ impl Replication {
         token: Token,
     ) -> std::result::Result<Option<BarrierOutcome>, Refused> {
         self.refuse_while_starting()?;
-        let now = self.clock.monotonic_ns();
-        if let Some(stamp) = self.stamps.tick(&*self.clock) {
-            // The clock was read just now.
-            self.machine.look(stamp, self.stamps.uncertainty_ms(now));
-            if let Some(open) = self.machine.lease(now, gid, stamp) {
-                self.barriers.by_lease += 1;
-                return Ok(Some(open));
-            }
+        if let Some(open) = self.barrier_by_lease(gid) {
+            return Ok(Some(open));
         }
-        self.machine.barrier(now, gid, token)?;
+        self.machine.barrier(self.clock.monotonic_ns(), gid, token)?;
         self.barriers.by_round += 1;
         Ok(None)
+    }
+
+    /// Opens a read barrier at once if this node leads the group with a lease. Starts no round.
+    pub fn barrier_by_lease(&mut self, gid: GroupId) -> Option<BarrierOutcome> {
+        self.refuse_while_starting().ok()?;
+        let now = self.clock.monotonic_ns();
+        let stamp = self.stamps.tick(&*self.clock)?;
+        // The clock was read just now.
+        self.machine.look(stamp, self.stamps.uncertainty_ms(now));
+        let open = self.machine.lease(now, gid, stamp)?;
+        self.barriers.by_lease += 1;
+        Some(open)
     }
 
     /// Logs exact clock and support bounds at shutdown, so that the next start need not wait out

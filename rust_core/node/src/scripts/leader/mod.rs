@@ -73,6 +73,10 @@ struct FakeReplica {
 }
 
 impl Replica for FakeReplica {
+    fn clock_ms(&mut self) -> u64 {
+        self.now() / 1_000_000
+    }
+
     fn tick(&mut self) -> Option<Timestamp> {
         if self.is_stuck {
             return None;

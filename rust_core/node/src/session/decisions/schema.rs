@@ -35,7 +35,7 @@ use crate::catalog::group_of_set;
 use crate::leader::work::{Call, Query, RowPut, Work};
 use crate::replication::refuse_unnamed;
 use crate::span::Request;
-use crate::{CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SHARDS};
+use crate::{CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SHARDS};
 
 /// The state of a running schema change, or of the commit of a transaction that made some.
 #[derive(Default)]
@@ -188,6 +188,13 @@ impl Sessions {
         change.shard_puts = shard_puts(&change.catalog, &objects);
         let has_shards = !change.shard_puts.is_empty();
         let role = role_of(&change.catalog, session.pg.settings().role());
+        let mut tables = objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
+        let database = change.catalog.database().oid;
+        if let Err(error) =
+            tables.try_for_each(|it| change.catalog.check_prefixes(it, role, database))
+        {
+            return self.fail_running(below, id, error);
+        }
         let known = if empties {
             emptied(&change.catalog, objects.iter().map(|(oid, _)| oid))
         } else {
@@ -299,7 +306,8 @@ fn needs(objects: &OwnObjects) -> u64 {
             let is_lsn = |ty| [TypeId::PG_LSN, TypeId::PG_LSN_ARRAY].contains(&ty);
             let of_types = if table.columns.iter().any(|it| is_lsn(it.ty)) { LSNS } else { 0 };
             let of_shards = if table.distribution == Distribution::Local { 0 } else { SHARDS };
-            of_shards | of_types | of_indexes | if is_plain { 0 } else { CONSTRAINTS }
+            let of_keys = if table.prefixes.is_empty() { 0 } else { CACHE };
+            of_keys | of_shards | of_types | of_indexes | if is_plain { 0 } else { CONSTRAINTS }
         }
         // A column of an enum type implies that the type exists, so tables need no such check.
         Object::Enumeration(_) => ENUMERATIONS,

@@ -90,7 +90,7 @@ impl Sessions {
                 .then(|| open.map(|session| session.pg.identity().pid).collect());
             Arc::new(Reach { own, live, blocking: blocking(locks), permitted })
         });
-        eval.draws = Draws::of(&mut self.random).reaching(reach);
+        eval.draws = Draws::of(&mut self.random).at(self.clock_ms).reaching(reach);
         Ok(eval)
     }
 

@@ -1,6 +1,7 @@
 //! The supported part of `pg_proc`, with one file per subject.
 
 mod arrays;
+mod cache;
 mod citus;
 mod json;
 mod logs;
@@ -20,6 +21,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
     Procedure,
     [
         arrays::ROWS,
+        cache::ROWS,
         citus::ROWS,
         json::ROWS,
         logs::ROWS,

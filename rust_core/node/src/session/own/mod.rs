@@ -1,0 +1,214 @@
+//! Internal sessions: those of the control plane and of the Redis protocol's shortcut.
+//!
+//! Such a session has no connection and no login, and does not count as a client session. It runs
+//! one call at a time (`phantom_wire::caller`), with the privileges of its role. Closing it rolls
+//! back its transaction.
+//!
+//! ```text
+//! control  the control plane's commands for its sessions, as CBOR
+//! ```
+
+mod control;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, NumberIndex, Result, sqlstate};
+use phantom_sql::catalog::{FIRST_DATABASE, POSTGRES};
+use phantom_types::Dictionary;
+use phantom_wire::caller::{Called, Caller};
+use phantom_wire::pg::Identity;
+
+use super::state::Session;
+use super::{Below, Protocol, SessionEvent, SessionId, Sessions};
+
+/// The default statement timeout. An endless wait would hold the statement's locks and block its caller.
+const TIMEOUT_MS: u64 = 10_000;
+/// The number of output bytes taken at once.
+const TAKE_BYTES: usize = 256 << 10;
+
+/// The recipient of a call's result.
+#[derive(Clone, Copy, Debug)]
+pub enum Recipient {
+    /// The control plane, under a token. The session then closes.
+    Statement(u64),
+    /// The control plane, under a token.
+    Control(u64),
+    /// A connection, which fetches it with `take_called`.
+    Connection,
+}
+
+/// The client side of one internal session.
+#[derive(Debug, Default)]
+struct Own {
+    caller: Caller,
+    /// Set while a call runs.
+    recipient: Option<Recipient>,
+    called: Option<Called>,
+}
+
+/// All internal sessions.
+#[derive(Default)]
+pub(super) struct OwnSessions {
+    open: NumberIndex<Box<Own>>,
+    /// The control plane's sessions, by the numbers that it has chosen.
+    by_handle: Map<u64, SessionId>,
+}
+
+impl OwnSessions {
+    pub fn len(&self) -> usize {
+        self.open.len()
+    }
+}
+
+/// The output of internal sessions.
+#[derive(Debug, Default)]
+pub struct OwnNews {
+    /// Events that need a decision.
+    pub asked: Vec<(SessionId, SessionEvent)>,
+    /// The outcomes of `run_own`: the token and CBOR.
+    pub ended: Vec<(u64, Vec<u8>)>,
+    /// The results of the control plane's calls: the token and CBOR.
+    pub results: Vec<(u64, Vec<u8>)>,
+    /// Sessions with a result for their connection.
+    pub called: Vec<SessionId>,
+    /// Whether any session has advanced, which may have created other work.
+    pub has_moved: bool,
+}
+
+impl Sessions {
+    /// Opens an internal session in the first database. An empty `role` is the bootstrap superuser.
+    pub fn open_own(&mut self, role: &str, timeout_ms: Option<u64>) -> SessionId {
+        let id = self.add(|pid| Session::new(Protocol::Pg, "", Identity { pid, secret: 0 }));
+        let catalog = self.snapshot();
+        let first = catalog.role_by_oid(POSTGRES).filter(|_| role.is_empty());
+        let role = first.map_or(role, |role| role.name.as_str());
+        let session = self.live.get_mut(&id).expect("it was just added");
+        session.pg.serve_as(role, &timeout_ms.unwrap_or(TIMEOUT_MS).to_string());
+        self.own.open.insert(id, Box::default());
+        id
+    }
+
+    /// Moves a new internal session to another database.
+    fn enter_own(&mut self, id: SessionId, database: &str) -> Result<()> {
+        let Some(oid) = self.snapshot().database_named(database).map(|it| it.oid) else {
+            let message = format!("database \"{database}\" does not exist");
+            return Err(Error::new(sqlstate::INVALID_CATALOG_NAME, message));
+        };
+        let catalog = self.catalog.in_database(Some(oid).filter(|oid| *oid != FIRST_DATABASE));
+        let session = self.live.get_mut(&id).expect("it was just added");
+        session.pg.see(Dictionary::of(Arc::new(catalog)));
+        session.pg.serve_in(database, oid);
+        Ok(())
+    }
+
+    /// Closes an internal session. A call in progress gets no result.
+    pub fn close_own(&mut self, below: &mut Below<'_>, id: SessionId) {
+        if self.own.open.remove(&id).is_some() {
+            self.close(below, id);
+        }
+    }
+
+    /// Starts a call, whose messages `write` makes.
+    ///
+    /// # Errors
+    /// `08006` if the session has ended or is busy. Nothing was done.
+    pub fn call(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        recipient: Recipient,
+        write: impl FnOnce(&mut Caller),
+    ) -> Result<()> {
+        let is_open = !self.is_closing(id);
+        let own = self.own.open.get_mut(&id).filter(|own| is_open && own.recipient.is_none());
+        let own = own.ok_or_else(has_ended)?;
+        write(&mut own.caller);
+        own.recipient = Some(recipient);
+        self.feed_own(below, id);
+        Ok(())
+    }
+
+    /// Takes the result of a connection's call, if it has ended.
+    pub fn take_called(&mut self, id: SessionId) -> Option<Called> {
+        self.own.open.get_mut(&id)?.called.take()
+    }
+
+    /// Starts a statement as the bootstrap superuser, in a session that ends with it.
+    pub fn run_own(&mut self, below: &mut Below<'_>, token: u64, text: &str) {
+        let id = self.open_own("", None);
+        let started = self.call(below, id, Recipient::Statement(token), |it| it.query(text));
+        started.expect("the session is new");
+    }
+
+    /// Gives a session as much of its call as it accepts; returns whether that was anything.
+    fn feed_own(&mut self, below: &mut Below<'_>, id: SessionId) -> bool {
+        let (Some(own), Some(session)) = (self.own.open.get_mut(&id), self.live.get_mut(&id))
+        else {
+            return false;
+        };
+        if own.caller.unsent().is_empty() {
+            return false;
+        }
+        let taken = session.pg.feed(own.caller.unsent());
+        own.caller.mark_sent(taken);
+        session.hold_arriving(below.gateway.memory());
+        self.advance(below, id);
+        taken > 0
+    }
+
+    /// Collects the events and results of the internal sessions that have advanced.
+    pub fn take_own_news(&mut self, below: &mut Below<'_>) -> OwnNews {
+        let mut news = OwnNews::default();
+        while self.own.len() > 0 {
+            let is_own = |id: &SessionId| self.own.open.get(id).is_some();
+            let ids: Vec<SessionId> = self.notify.iter().copied().filter(is_own).collect();
+            if ids.is_empty() {
+                break;
+            }
+            for id in ids {
+                self.serve_own(below, id, &mut news);
+                self.notify.remove(&id);
+            }
+        }
+        news
+    }
+
+    fn serve_own(&mut self, below: &mut Below<'_>, id: SessionId, news: &mut OwnNews) {
+        let mut called = None;
+        loop {
+            while let Some(out) = self.take_out(id, TAKE_BYTES) {
+                let own = self.own.open.get_mut(&id).expect("it is open");
+                called = own.caller.receive(out.bytes).or(called);
+                if out.goes_on {
+                    self.go_on(below, id);
+                    news.has_moved = true;
+                }
+            }
+            if !self.feed_own(below, id) {
+                break;
+            }
+            news.has_moved = true;
+        }
+        news.asked.extend(self.next_event(id).map(|event| (id, event)));
+        let is_closing = self.is_closing(id);
+        let own = self.own.open.get_mut(&id).expect("it is open");
+        let called = called.or_else(|| is_closing.then(|| own.caller.abandon()));
+        let Some(called) = called else { return };
+        match own.recipient.take() {
+            Some(Recipient::Statement(token)) => {
+                news.ended.push((token, control::encode_outcome(&called)));
+                self.close_own(below, id);
+                news.has_moved = true;
+            }
+            Some(Recipient::Control(token)) => news.results.push((token, control::encode(&called))),
+            Some(Recipient::Connection) => {
+                own.called = Some(called);
+                news.called.push(id);
+            }
+            None => {}
+        }
+    }
+}
+
+fn has_ended() -> Error {
+    Error::new(sqlstate::CONNECTION_FAILURE, "the internal session has ended")
+}

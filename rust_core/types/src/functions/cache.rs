@@ -1,0 +1,60 @@
+//! The functions of the `phantom` schema, on which the Redis protocol's statements rest.
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::lanes::{Bytes, Int8, Kind, by_row};
+use crate::{Datum, Kernel};
+
+/// Milliseconds from 1970-01-01 to 2000-01-01.
+const EPOCH_MS: i64 = 946_684_800_000;
+
+/// The hash of a key, by which keys are ordered and sampled.
+pub fn key_hash(key: &[u8]) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(key)
+}
+
+/// The primary key of a key's row: eight bytes of its hash, then the key.
+pub fn key_id(key: &[u8]) -> Vec<u8> {
+    [&key_hash(key).to_be_bytes(), key].concat()
+}
+
+/// Parses an integer as Redis does: no spaces, plus sign, leading zeros or negative zero.
+pub fn integer(bytes: &[u8]) -> Option<i64> {
+    match bytes {
+        b"0" => Some(0),
+        [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..] => str::from_utf8(bytes).ok()?.parse().ok(),
+        _ => None,
+    }
+}
+
+fn add(value: &[u8], by: i64) -> Result<i64> {
+    let Some(value) = integer(value) else {
+        let message = "value is not an integer or out of range";
+        return Err(Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message));
+    };
+    value.checked_add(by).ok_or_else(|| {
+        Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "increment or decrement would overflow")
+    })
+}
+
+by_row! {
+    KV_ID(Bytes) -> Bytes = |key| Ok(key_id(key).into());
+}
+
+by_row! {
+    KV_ADD(Bytes, Int8) -> Bytes = |value, by| Ok(add(value, by)?.to_string().as_bytes().into());
+}
+
+/// `phantom.clock()`. Where no cluster clock is set, as while a gateway only routes, the wall clock
+/// stands in.
+pub(crate) const CLOCK: Kernel = Kernel::scalar(|_, cx| {
+    Ok(Datum::Int8(cx.draws.clock_ms.unwrap_or(cx.statement_time / 1_000 + EPOCH_MS)))
+});
+
+/// `phantom.row_version()`
+pub(crate) const ROW_VERSION: Kernel =
+    Kernel::scalar(|_, cx| {
+        cx.draws.row_version.get().map(Datum::Int8).ok_or_else(|| {
+            Error::unsupported("phantom.row_version() outside a SELECT by primary key")
+        })
+    });

@@ -1,0 +1,436 @@
+//! The commands that the shortcut answers, their statements, and their replies.
+//!
+//! A command qualifies only in a plain and valid form, so that the control plane alone holds
+//! Redis's rules for arguments. The statements assume the table of `phantomdb/caching`.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use phantom_base::Map;
+use phantom_sql::point::{KEYS_MAX, ROWS_MAX};
+use phantom_types::functions::cache::{integer, key_id};
+
+use super::{Command, Entry, Mode, Shared, Store, Usage, reply};
+use crate::caller::{Parameter, Row, Rows};
+
+/// Longer keys and values go to the control plane, which knows the limits.
+const KEY_BYTES_MAX: usize = 1 << 10;
+const VALUE_BYTES_MAX: usize = 256 << 10;
+/// No further command joins a statement that writes this many bytes.
+const JOINED_BYTES_MAX: usize = 256 << 10;
+/// Longer times to live go to the control plane, which checks for overflow: about 35,000 years.
+const TTL_MS_MAX: i64 = 1 << 50;
+
+/// Whether a row counts as a key, and the opposite for the existing row of an upsert. The kinds are
+/// `Entry::FOLLOWER` here and `Entry::STRING` below.
+const IS_LIVE: &str = "(kind <> 6 AND (expires IS NULL OR expires > phantom.clock()))";
+const IS_DEAD: &str = "(k.kind = 6 OR k.expires <= phantom.clock())";
+/// The assignments that make any row that of a string.
+const AS_STRING: &str = "kind = 1, version = excluded.version, \
+                         generation = NULL, count = NULL, bytes = NULL, head = NULL";
+
+/// What a read replies with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Read {
+    Get,
+    Many,
+    Exists,
+    /// The time to live, in units of so many milliseconds.
+    Ttl(i64),
+}
+
+/// A command that the shortcut can answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Plain {
+    Ping,
+    /// The keys are all arguments.
+    Read(Read),
+    /// SET and its relatives. The key is the first argument, and the value is at `value`. MSET
+    /// repeats the pair.
+    Set {
+        value: usize,
+        pairs: usize,
+        ttl_ms: Option<i64>,
+        if_absent: bool,
+    },
+    Add(i64),
+    /// The keys are all arguments.
+    Delete,
+    /// GET of a bound table's row: the statement, and the length of the prefix.
+    Bound(Arc<str>, usize),
+}
+
+impl Plain {
+    /// Recognises a command. `None` leaves it to the control plane.
+    pub fn of(command: &Command, mode: &Mode, shared: &Shared) -> Option<Self> {
+        let plain = Self::by_name(command)?;
+        let is_short = |key: &[u8]| key.len() <= KEY_BYTES_MAX;
+        let size_bytes: usize = command.iter().map(Vec::len).sum();
+        let adds_data = matches!(plain, Self::Set { .. } | Self::Add(_));
+        if !plain.keys(command).all(is_short)
+            || size_bytes > VALUE_BYTES_MAX
+            || adds_data && shared.is_full
+        {
+            return None;
+        }
+        let bindings = shared.bindings.iter().filter(|_| mode.database == 0);
+        let mut prefixes = bindings.flat_map(|it| it.key_prefix.iter().chain(&it.follow_prefix));
+        let is_used =
+            |prefix: &&String| plain.keys(command).any(|it| it.starts_with(prefix.as_bytes()));
+        match prefixes.find(is_used) {
+            None => Some(plain),
+            Some(prefix) if plain == Self::Read(Read::Get) => {
+                Some(Self::Bound(Arc::clone(shared.bound_gets.get(prefix)?), prefix.len()))
+            }
+            Some(_) => None,
+        }
+    }
+
+    fn by_name(command: &Command) -> Option<Self> {
+        let (given, arguments) = command.split_first()?;
+        let mut name = [0; 6];
+        let name = name.get_mut(..given.len())?;
+        name.copy_from_slice(given);
+        name.make_ascii_uppercase();
+        let set = |value, pairs, ttl_ms| Self::Set { value, pairs, ttl_ms, if_absent: false };
+        let are_keys = (1..=KEYS_MAX).contains(&arguments.len());
+        Some(match (&*name, arguments) {
+            (b"GET", [_]) => Self::Read(Read::Get),
+            (b"SET", [_, _, options @ ..]) => Self::set(options)?,
+            (b"PING", []) => Self::Ping,
+            (b"MGET", _) if are_keys => Self::Read(Read::Many),
+            (b"EXISTS", _) if are_keys => Self::Read(Read::Exists),
+            (b"TTL", [_]) => Self::Read(Read::Ttl(1_000)),
+            (b"PTTL", [_]) => Self::Read(Read::Ttl(1)),
+            (b"SETEX", [_, ttl, _]) => set(3, 1, Some(ttl_ms(ttl, 1_000)?)),
+            (b"PSETEX", [_, ttl, _]) => set(3, 1, Some(ttl_ms(ttl, 1)?)),
+            (b"MSET", _) if are_keys && arguments.len() % 2 == 0 => {
+                let mut keys: Vec<_> = arguments.iter().step_by(2).collect();
+                keys.sort_unstable();
+                keys.dedup();
+                // One statement cannot write a row twice.
+                (keys.len() * 2 == arguments.len()).then(|| set(2, keys.len(), None))?
+            }
+            (b"INCR", [_]) => Self::Add(1),
+            (b"DECR", [_]) => Self::Add(-1),
+            (b"INCRBY", [_, by]) => Self::Add(integer(by)?),
+            (b"DECRBY", [_, by]) => Self::Add(integer(by)?.checked_neg()?),
+            (b"DEL" | b"UNLINK", _) if are_keys => Self::Delete,
+            _ => return None,
+        })
+    }
+
+    fn set(mut options: &[Vec<u8>]) -> Option<Self> {
+        let (mut ttl, mut if_absent) = (None, false);
+        while let Some((option, rest)) = options.split_first() {
+            options = rest;
+            if option.eq_ignore_ascii_case(b"NX") {
+                if_absent = true;
+                continue;
+            }
+            let units = [(b"EX", 1_000), (b"PX", 1)];
+            let (_, unit_ms) = units.iter().find(|(it, _)| option.eq_ignore_ascii_case(*it))?;
+            let (amount, rest) = options.split_first().filter(|_| ttl.is_none())?;
+            (ttl, options) = (Some(ttl_ms(amount, *unit_ms)?), rest);
+        }
+        Some(Self::Set { value: 2, pairs: 1, ttl_ms: ttl, if_absent })
+    }
+
+    /// The keys of the command.
+    pub fn keys<'a>(&self, command: &'a Command) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let (count, step) = match self {
+            Self::Ping => (0, 1),
+            Self::Read(_) | Self::Delete => (usize::MAX, 1),
+            Self::Set { pairs, .. } => (*pairs, 2),
+            Self::Add(_) | Self::Bound(..) => (1, 1),
+        };
+        command[1..].iter().step_by(step).take(count).map(Vec::as_slice)
+    }
+}
+
+fn ttl_ms(amount: &[u8], unit_ms: i64) -> Option<i64> {
+    integer(amount)?.checked_mul(unit_ms).filter(|ms| (1..=TTL_MS_MAX).contains(ms))
+}
+
+/// The kinds of statements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Shape {
+    Select,
+    Upsert,
+    UpsertIfAbsent,
+    Add,
+    Delete,
+}
+
+/// The texts of statements, by shape, database and number of keys.
+#[derive(Debug, Default)]
+pub struct Texts(Map<(Shape, u8, usize), String>);
+
+impl Texts {
+    fn get(&mut self, shape: Shape, database: u8, keys: usize) -> &str {
+        self.0.entry((shape, database, keys)).or_insert_with(|| text(shape, database, keys))
+    }
+}
+
+/// A statement's text. A write's first parameter is its version; each row then has an id, a value
+/// and a time to live.
+fn text(shape: Shape, database: u8, keys: usize) -> String {
+    let table = format!("kv.keys{database}");
+    let list: Vec<String> = (1..=keys).map(|number| format!("${number}")).collect();
+    let by_id =
+        if keys == 1 { "id = $1".to_owned() } else { format!("id IN ({})", list.join(", ")) };
+    let mut upsert =
+        format!("INSERT INTO {table} AS k (id, kind, value, expires, version) VALUES ");
+    for row in 0..keys {
+        let (comma, id) = (if row == 0 { "" } else { ", " }, 2 + 3 * row);
+        let (value, ttl) = (id + 1, id + 2);
+        _ = write!(upsert, "{comma}(${id}, 1, ${value}, phantom.clock() + ${ttl}::int8, $1)");
+    }
+    _ = write!(upsert, " ON CONFLICT (id) DO UPDATE SET {AS_STRING}");
+    let replace = "value = excluded.value, expires = excluded.expires";
+    match shape {
+        Shape::Select => format!(
+            "SELECT id, kind = 1, value, expires - phantom.clock() FROM {table} \
+             WHERE {by_id} AND {IS_LIVE}"
+        ),
+        Shape::Upsert => format!("{upsert}, {replace}"),
+        Shape::UpsertIfAbsent => format!("{upsert}, {replace} WHERE {IS_DEAD}"),
+        Shape::Add => format!(
+            "{upsert}, expires = CASE WHEN {IS_DEAD} THEN NULL ELSE k.expires END, \
+             value = CASE WHEN {IS_DEAD} THEN excluded.value \
+             ELSE phantom.kv_add(k.value, $5) END \
+             WHERE k.kind = 1 OR {IS_DEAD} RETURNING value"
+        ),
+        Shape::Delete => format!("DELETE FROM {table} WHERE {by_id} RETURNING {IS_LIVE}"),
+    }
+}
+
+/// The surroundings of one step of a connection.
+pub struct Context<'a> {
+    pub mode: &'a Mode,
+    pub shared: &'a mut Shared,
+    pub store: &'a mut dyn Store,
+    pub now_ms: u64,
+}
+
+impl Context<'_> {
+    fn touch(&mut self, id: &[u8]) {
+        self.shared.usage.touch(id, self.now_ms, || self.store.draw());
+    }
+
+    /// Records that a read has found a key. As in Redis, EXISTS and TTL are no uses of it.
+    fn note_use(&mut self, read: Read, id: &[u8]) {
+        if matches!(read, Read::Get | Read::Many) {
+            self.touch(id);
+        }
+    }
+
+    /// Answers a read without a statement, if the node can. Otherwise `out` is unchanged.
+    pub fn read_at_once(&mut self, read: Read, command: &Command, out: &mut Vec<u8>) -> bool {
+        let (start, keys) = (out.len(), &command[1..]);
+        let mut answer = Answer::begin(read, keys.len(), self.mode, out);
+        for key in keys {
+            let (id, hits) = (key_id(key), answer.hits);
+            if !self.store.look_up(self.mode, &id, &mut |entry| answer.add(entry, out)) {
+                out.truncate(start);
+                return false;
+            }
+            if answer.hits > hits {
+                self.note_use(read, &id);
+            }
+        }
+        answer.end(&self.shared.usage, out);
+        true
+    }
+}
+
+/// The reply to a read, while it is written.
+struct Answer {
+    read: Read,
+    is_resp3: bool,
+    keys: usize,
+    hits: usize,
+}
+
+impl Answer {
+    fn begin(read: Read, keys: usize, mode: &Mode, out: &mut Vec<u8>) -> Self {
+        if read == Read::Many {
+            reply::length(out, b'*', keys);
+        }
+        Self { read, is_resp3: mode.is_resp3, keys, hits: 0 }
+    }
+
+    fn add(&mut self, entry: Option<Entry<'_>>, out: &mut Vec<u8>) {
+        self.hits += usize::from(entry.is_some());
+        match (self.read, entry) {
+            (Read::Get, Some(Entry { string: None, .. })) => out.extend(reply::WRONG_TYPE),
+            (Read::Get | Read::Many, entry) => {
+                reply::bulk(out, entry.and_then(|entry| entry.string), self.is_resp3);
+            }
+            (Read::Exists, _) => {}
+            (Read::Ttl(unit_ms), entry) => {
+                let rounded = |ms: i64| ms.saturating_add(unit_ms / 2) / unit_ms;
+                reply::number(out, b':', entry.map_or(-2, |it| it.ttl_ms.map_or(-1, rounded)));
+            }
+        }
+    }
+
+    fn end(self, usage: &Usage, out: &mut Vec<u8>) {
+        usage.hits.add(self.hits);
+        usage.misses.add(self.keys - self.hits);
+        if self.read == Read::Exists {
+            reply::length(out, b':', self.hits);
+        }
+    }
+}
+
+/// Consecutive commands that one statement answers.
+#[derive(Debug)]
+pub struct Batch {
+    commands: Vec<(Plain, Command)>,
+    /// The ids of the commands' keys, in their order.
+    ids: Vec<Vec<u8>>,
+    size_bytes: usize,
+}
+
+impl Batch {
+    pub fn new(plain: Plain, command: Command) -> Self {
+        let mut batch = Self { commands: Vec::new(), ids: Vec::new(), size_bytes: 0 };
+        batch.add(plain, command);
+        batch
+    }
+
+    pub fn add(&mut self, plain: Plain, command: Command) {
+        self.ids.extend(plain.keys(&command).map(key_id));
+        self.size_bytes += command[1..].iter().map(Vec::len).sum::<usize>();
+        self.commands.push((plain, command));
+    }
+
+    /// Whether the batch's statement can answer this command too.
+    pub fn accepts(&self, plain: &Plain, command: &Command) -> bool {
+        let keys = self.ids.len() + plain.keys(command).count();
+        let is_new = |key: &[u8]| self.ids.iter().all(|id| id[8..] != *key);
+        match (&self.commands[0].0, plain) {
+            (Plain::Read(_), Plain::Read(_)) => keys <= KEYS_MAX,
+            (Plain::Set { if_absent: false, .. }, Plain::Set { if_absent: false, .. }) => {
+                keys <= ROWS_MAX
+                    && self.size_bytes < JOINED_BYTES_MAX
+                    && plain.keys(command).all(is_new)
+            }
+            _ => false,
+        }
+    }
+
+    pub fn is_write(&self) -> bool {
+        matches!(self.commands[0].0, Plain::Set { .. } | Plain::Add(_) | Plain::Delete)
+    }
+
+    pub fn into_commands(self) -> Vec<Command> {
+        self.commands.into_iter().map(|(_, command)| command).collect()
+    }
+
+    /// Starts the statement. Returns false if it could not start.
+    pub fn start(&self, context: &mut Context<'_>) -> bool {
+        let Context { mode, shared, store, .. } = context;
+        let role = mode.role.as_deref().expect("the shortcut is for authenticated clients");
+        let mut ids = self.ids.iter().map(|id| Parameter::Binary(id));
+        let mut parameters = Vec::with_capacity(3 * self.ids.len() + 2);
+        let (first, amount);
+        let (shape, keys) = match &self.commands[0] {
+            (Plain::Ping, _) => unreachable!("PING needs no statement"),
+            (Plain::Bound(text, prefix), command) => {
+                return store.start(role, text, &[Parameter::Text(&command[1][*prefix..])]);
+            }
+            (plain @ (Plain::Read(_) | Plain::Delete), _) => {
+                // Keys are repeated up to a power of two, so that there are few statements.
+                parameters.extend(ids.cycle().take(self.ids.len().next_power_of_two()));
+                (
+                    if *plain == Plain::Delete { Shape::Delete } else { Shape::Select },
+                    parameters.len(),
+                )
+            }
+            (Plain::Set { if_absent, .. }, _) => {
+                parameters.push(Parameter::Int8(store.draw().cast_signed()));
+                for (plain, command) in &self.commands {
+                    let Plain::Set { value, pairs, ttl_ms, .. } = plain else { continue };
+                    let ttl = ttl_ms.map_or(Parameter::Null, Parameter::Int8);
+                    for (value, id) in
+                        command[*value..].iter().step_by(2).take(*pairs).zip(&mut ids)
+                    {
+                        parameters.extend([id, Parameter::Binary(value), ttl]);
+                    }
+                }
+                (if *if_absent { Shape::UpsertIfAbsent } else { Shape::Upsert }, self.ids.len())
+            }
+            (Plain::Add(by), _) => {
+                (first, amount) = (by.to_string(), Parameter::Int8(*by));
+                parameters.push(Parameter::Int8(store.draw().cast_signed()));
+                parameters.extend(ids.chain([
+                    Parameter::Binary(first.as_bytes()),
+                    Parameter::Null,
+                    amount,
+                ]));
+                (Shape::Add, 1)
+            }
+        };
+        store.start(role, shared.texts.get(shape, mode.database, keys), &parameters)
+    }
+
+    /// Writes the commands' replies from the statement's result.
+    pub fn reply(&self, mut result: Rows, context: &mut Context<'_>, out: &mut Vec<u8>) {
+        let is_resp3 = context.mode.is_resp3;
+        context.shared.usage.commands.add(self.commands.len());
+        if matches!(self.commands[0].0, Plain::Set { .. } | Plain::Add(_)) && result.count > 0 {
+            context.shared.usage.bytes_written.add(self.size_bytes + 8 * self.ids.len());
+            self.ids.iter().for_each(|id| context.touch(id));
+        }
+        result.rows.sort_unstable();
+        let mut ids = self.ids.iter();
+        let first = result.rows.first().and_then(|row| row.first()?.as_deref());
+        for (plain, command) in &self.commands {
+            match plain {
+                Plain::Ping => unreachable!("PING needs no statement"),
+                Plain::Read(read) => {
+                    let mut answer = Answer::begin(*read, command.len() - 1, context.mode, out);
+                    for id in ids.by_ref().take(command.len() - 1) {
+                        let at = result.rows.binary_search_by_key(&Some(id), |row| row[0].as_ref());
+                        if at.is_ok() {
+                            context.note_use(*read, id);
+                        }
+                        answer.add(at.ok().map(|at| entry_of(&result.rows[at])), out);
+                    }
+                    answer.end(&context.shared.usage, out);
+                }
+                Plain::Bound(..) => {
+                    let usage = &context.shared.usage;
+                    if first.is_some() { &usage.hits } else { &usage.misses }.add(1);
+                    reply::bulk(out, first, is_resp3);
+                }
+                Plain::Set { .. } if result.count == 0 => reply::bulk(out, None, is_resp3),
+                Plain::Set { .. } => out.extend(reply::OK),
+                Plain::Add(_) => match first.and_then(integer) {
+                    Some(sum) => reply::number(out, b':', sum),
+                    None => out.extend(reply::WRONG_TYPE),
+                },
+                Plain::Delete => {
+                    let was_live = |row: &&Row| row[0].as_deref() == Some(&[1]);
+                    reply::length(out, b':', result.rows.iter().filter(was_live).count());
+                }
+            }
+        }
+    }
+
+    /// Writes an error as the reply to each command. `text` makes it from the command's name.
+    pub fn fail(&self, out: &mut Vec<u8>, text: impl Fn(&str) -> String) {
+        for (_, command) in &self.commands {
+            reply::error(out, &text(&String::from_utf8_lossy(&command[0]).to_uppercase()));
+        }
+    }
+}
+
+/// Reads a row of the statement `Shape::Select`.
+fn entry_of(row: &Row) -> Entry<'_> {
+    let is_string = row[1].as_deref() == Some(&[1]);
+    let ttl_ms = row[3].as_deref().and_then(<[u8]>::first_chunk).map(|it| i64::from_be_bytes(*it));
+    Entry { string: is_string.then(|| row[2].as_deref().unwrap_or_default()), ttl_ms }
+}
