@@ -340,7 +340,9 @@ def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateT
     if_not_exists, prefixes = fields[8:]
     read = tuple(Column.read(column) for column in columns)
     table = Table(0, 1, 0, FIRST_SET, schema, name, read, tuple(key), key_name)
-    table = replace(table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes))
+    table = replace(
+        table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes)
+    )
     own = tuple(
         OwnSequence(column, identity, of, SequenceOptions.read(options))
         for column, identity, of, options in sequences

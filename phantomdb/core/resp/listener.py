@@ -48,7 +48,7 @@ class Resp:
         """Close a connection once its output is sent."""
         self._core.close(connection)
 
-    def configure(self, is_full: bool, tracks_uses: bool) -> None:
+    def configure(self, *, is_full: bool, tracks_uses: bool) -> None:
         """Set whether the shortcut leaves writes to Python, and whether uses are recorded."""
         self._core.configure(is_full, tracks_uses)
 
@@ -64,7 +64,7 @@ class Resp:
         self._core.touch(list(ids))
 
     def uses(self, ids: Sequence[bytes]) -> list[tuple[int, int]]:
-        """Return each key's idle time in milliseconds and its logarithmic frequency on this node."""
+        """Return each key's idle time in milliseconds and logarithmic frequency on this node."""
         return self._core.uses(list(ids))
 
     def counters(self) -> dict[str, int]:
