@@ -91,6 +91,20 @@ def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster
         yield cluster
 
 
+@pytest.fixture(scope="session")
+def cache_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
+    """Run a cluster of one with a Redis listener."""
+    with running_cluster(tmp_path_factory.mktemp("one-cache"), nodes=1, serves_resp=True) as one:
+        yield one.nodes[0]
+
+
+@pytest.fixture(scope="session")
+def cache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Run three nodes with Redis listeners."""
+    with running_cluster(tmp_path_factory.mktemp("three-cache"), serves_resp=True) as cluster:
+        yield cluster
+
+
 #: For each run of a test so far, whether leaders were elected during it.
 ELECTIONS = pytest.StashKey[list[bool]]()
 #: What fails so often is the cause of its elections.

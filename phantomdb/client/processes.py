@@ -77,6 +77,7 @@ class NodeProcess:
         command: Sequence[str] = COMMAND,
         memory_bytes: int = MEMORY_BYTES,
         sql_memory_bytes: int = SQL_MEMORY_BYTES,
+        resp: Address | None = None,
     ) -> None:
         self.name = name
         self.directory = directory
@@ -84,12 +85,15 @@ class NodeProcess:
         self.pg = pg
         self.peer = peer
         self.admin = admin
+        #: The address of the Redis listener, if there is one.
+        self.resp = resp
         self._clock = clock
         self._command = [
             *command,
             *("--data", str(directory), "--name", name),
             *("--memory", str(memory_bytes), "--sql-memory", str(sql_memory_bytes)),
             *("--listen-pg", str(pg), "--listen-peer", str(peer), "--listen-admin", str(admin)),
+            *(("--listen-resp", str(resp)) if resp else ()),
             *(("--join", ",".join(map(str, join))) if list(join) not in ([], [peer]) else ()),
         ]
         self._process: subprocess.Popen[bytes] | None = None
@@ -245,9 +249,10 @@ class Cluster:
         command: Sequence[str] = COMMAND,
         memory_bytes: int = MEMORY_BYTES,
         sql_memory_bytes: int = SQL_MEMORY_BYTES,
+        serves_resp: bool = False,
     ) -> None:
         assert nodes > 0, "a cluster has a node"
-        ports = free_ports(3 * nodes, random)
+        ports = free_ports((4 if serves_resp else 3) * nodes, random)
         addresses = [Address("127.0.0.1", port) for port in ports]
         self._clock = clock
         self._random = random
@@ -266,7 +271,8 @@ class Cluster:
                 pg=addresses[3 * at],
                 peer=addresses[3 * at + 1],
                 admin=addresses[3 * at + 2],
-                join=addresses[1::3],
+                join=addresses[1 : 3 * nodes : 3],
+                resp=addresses[3 * nodes + at] if serves_resp else None,
             )
             for at in range(nodes)
         )
@@ -305,6 +311,7 @@ class Cluster:
             join = str(next(node.peer for node in self.nodes if node.is_running))
         # A stopped node keeps its ports, though they look free.
         taken = {it.port for node in self.nodes for it in (node.pg, node.peer, node.admin)}
+        taken |= {node.resp.port for node in self.nodes if node.resp}
         ports = [port for port in free_ports(3 + len(taken), self._random) if port not in taken]
         pg, peer, admin = (Address("127.0.0.1", port) for port in ports[:3])
         folder = f"n{len(self.nodes) + 1}"

@@ -4,6 +4,7 @@ A peer may be faulty or run another version, so an invalid message is logged and
 """
 
 import logging
+from collections.abc import Callable
 
 from phantomdb.cluster.availability.roster import Roster
 from phantomdb.cluster.availability.switchover import Switcher
@@ -12,6 +13,7 @@ from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.reports import Reports
 from phantomdb.core.events import ControlReceived
 from phantomdb.wire import messages
+from phantomdb.wire.cache import CacheAnswer, CacheRequest
 from phantomdb.wire.membership import NodeListUpdate
 from phantomdb.wire.messages import DiskReport, GroupReport, HandOver, MalformedMessage, NodeReport
 
@@ -34,6 +36,8 @@ class Control:
         self._switcher = switcher
         self._reports = reports
         self._disks = disks
+        #: Set on a node with a Redis listener.
+        self.on_cache_message: Callable[[int, CacheRequest | CacheAnswer], None] = lambda *_: None
 
     def received(self, event: ControlReceived) -> None:
         """Handle one message."""
@@ -55,5 +59,7 @@ class Control:
                 self._disks.heard(peer, report)
             case NodeListUpdate() as update:
                 self._membership.on_update(update)
+            case CacheRequest() | CacheAnswer() as for_cache:
+                self.on_cache_message(peer, for_cache)
             case _:
                 pass  # Formation and handshake messages belong on a new connection.

@@ -12,7 +12,7 @@ import psycopg
 from phantomdb.base.errors import InUse, PhantomError
 from phantomdb.base.world import Clock, Random
 from phantomdb.client.processes import Cluster
-from phantomdb.demo import bank, flights, shards, trouble
+from phantomdb.demo import bank, cache, flights, shards, trouble
 from phantomdb.demo.check import Check, Checks
 from phantomdb.demo.load import Loader, compare_counts
 from phantomdb.demo.oracle import Oracle, differences
@@ -66,7 +66,13 @@ class Demo:
         start_ns = self._clock.monotonic_ns()
         folder = flights.find() if plan.load == "flights" else None
         with self._directory() as directory:
-            cluster = Cluster(directory, nodes=plan.nodes, clock=self._clock, random=self._random)
+            cluster = Cluster(
+                directory,
+                nodes=plan.nodes,
+                clock=self._clock,
+                random=self._random,
+                serves_resp=folder is not None,
+            )
             output.heading(f"A cluster of {plan.nodes} in {directory}")
             with cluster:
                 try:
@@ -106,6 +112,8 @@ class Demo:
         shards.show_plan(cluster, output)
         output.heading("Questions, with SQLite's answers beside")
         self._ask(cluster, oracle)
+        output.heading("Redis protocol: a cache that is never stale")
+        cache.show(cluster, checks)
         if plan.has_trouble:
             output.heading("Trouble: kill -9 of a leader, during transfers across shards")
             trouble.kill_leader(cluster, output, checks, self._clock)

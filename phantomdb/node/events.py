@@ -4,6 +4,7 @@ Until the node's core is open, there are only those of listeners.
 """
 
 import logging
+from collections.abc import Callable
 
 from phantomdb.catalog.keys import SYSTEM_GROUP
 from phantomdb.cluster.availability.event_history import EventHistory
@@ -44,6 +45,7 @@ from phantomdb.core.events import (
     SupportWithdrawn,
     TablesLeft,
 )
+from phantomdb.core.resp import RespEvent
 from phantomdb.node.listeners.listening import Listeners
 from phantomdb.node.logs.clocks import ClockLog
 from phantomdb.node.logs.disks import DiskLog
@@ -106,7 +108,9 @@ class Events:
         event_history: EventHistory,
         shard_groups: ShardGroups,
         transactions: TransactionService,
+        on_resp: Callable[[RespEvent], None],
     ) -> None:
+        self._on_resp = on_resp
         self._shard_groups = shard_groups
         self._transactions = transactions
         self._roster = roster
@@ -124,6 +128,8 @@ class Events:
     def take(self, event: Event) -> None:
         """Take one; nothing here waits."""
         match event:
+            case _ if isinstance(event, RespEvent):
+                self._on_resp(event)
             case SessionWants():
                 self._decisions.wanted(event)
             case CommitReplies() | CommitExpired() | LongLockWait():

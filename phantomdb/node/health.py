@@ -100,6 +100,8 @@ class NodeHealth:
         self._started: datetime | None = None
         #: What keeps this node from serving, and why.
         self.missing: Mapping[str, str] = {}
+        #: Returns the counts of the Redis service, if the node has one.
+        self.cache_stats: Callable[[], dict[str, int]] = dict
 
     def profile(self, phase: str) -> Profile:
         """Return the data that the reactor needs from Python to answer health checks."""
@@ -151,7 +153,8 @@ class NodeHealth:
     def metrics(self) -> tuple[bytes, str]:
         """Return the Prometheus text and its content type."""
         node = self._node
-        return exposition(node.stats(), node.distributions(), node.status(), self.cluster())
+        stats = node.stats() | self.cache_stats()
+        return exposition(stats, node.distributions(), node.status(), self.cluster())
 
     def cluster(self) -> ClusterHealth:
         """Return the members, in Patroni's terms, and the groups with their replicas."""

@@ -137,7 +137,14 @@ class Launcher:
         node.resp.has_shortcut = settings.resp_shortcut
         read_port = listeners.readers[0].address.port if listeners.readers else 0
         parts = self._parts = Parts(
-            node, reactor, world, settings, own=own, read_port=read_port, stopping=self._stopping
+            node,
+            reactor,
+            world,
+            settings,
+            own=own,
+            read_port=read_port,
+            resp_port=listeners.resp[0].address.port if listeners.resp else 0,
+            stopping=self._stopping,
         )
         self._health = parts.health
         self._certificates.check_member(parts.membership.own.name)

@@ -2,6 +2,7 @@
 
 from functools import partial
 from importlib.metadata import version
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -33,7 +34,11 @@ from phantomdb.sharding import leaders
 from phantomdb.sharding.groups import ShardGroups
 from phantomdb.sharding.leaders import Candidate, LeaderBalancer
 from phantomdb.transactions.service import TransactionService
+from phantomdb.wire.cache import CACHE
 from phantomdb.wire.messages import NodeReport
+
+if TYPE_CHECKING:
+    from phantomdb.caching.service import CacheService
 
 #: Between two looks whether every group has a leader, in seconds.
 LEADERS_LOOK_S = 0.02
@@ -51,6 +56,7 @@ class Parts:
         *,
         own: Self,
         read_port: int,
+        resp_port: int,
         stopping: Stopping,
     ) -> None:
         software = version("phantomdb")
@@ -109,15 +115,27 @@ class Parts:
             configured=self.configured,
             network=lambda: self._elections.network,
         )
+        self._cache = self._make_cache(world, resp_port) if resp_port else None
+
+    def _make_cache(self, world: World, port: int) -> "CacheService":
+        # A node without a Redis listener does not pay for loading the commands and Lua.
+        from phantomdb.caching.service import CacheService  # noqa: PLC0415
+
+        cache = CacheService(self.node, world.random, partial(self.links.reading, CACHE), port=port)
+        self.health.cache_stats = cache.stats
+        return cache
 
     def events(self, listeners: ListenerEvents, nursery: trio.Nursery) -> Events:
         """Return what hands each event to one of them."""
+        control = Control(self._reports, self._disks, self.roster, self.switcher, self.membership)
+        if self._cache is not None:
+            control.on_cache_message = self._cache.peers.on_message
         return Events(
             listeners,
             self.links,
             Decisions(self.node, nursery, self._shard_groups.place),
             self._elections,
-            Control(self._reports, self._disks, self.roster, self.switcher, self.membership),
+            control,
             orphaned_schemas=self._orphaned_schemas,
             disks=self._disks,
             disk_log=self._disk_log,
@@ -125,6 +143,7 @@ class Parts:
             event_history=self.event_history,
             shard_groups=self._shard_groups,
             transactions=self._transactions,
+            on_resp=self._cache.take if self._cache else lambda _event: None,
         )
 
     async def start(self, nursery: trio.Nursery) -> None:
@@ -152,6 +171,8 @@ class Parts:
             self.node, self._candidates, lambda: self.configured.known.is_paused
         )
         nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
+        if self._cache is not None:
+            await nursery.start(self._cache.run)
 
     async def _follow_shards(self, house: Housekeeper, task_status: trio.TaskStatus[None]) -> None:
         """Add shard groups as they are allocated. Has started once the existing ones are added."""

@@ -106,6 +106,27 @@ _LABELLED = {
         "transactions_by_",
     ),
 }
+#: The metrics of the Redis listener, which are 0 on a node without one.
+_RESP_GAUGES = {
+    "resp_clients": "Open connections of Redis clients.",
+    "resp_blocked_clients": "Redis clients that wait in a blocking pop.",
+    "resp_full": "1 while writes get OOM because maxmemory is exceeded, else 0.",
+}
+_RESP_COUNTERS = {
+    "resp_commands": "Redis commands received.",
+    "resp_shortcut_commands": "Redis commands that the core answered without Python.",
+    "resp_errors": "Error replies to Redis commands that Python served.",
+    "resp_unknown_outcomes": "Redis commands that Python answered with UNKNOWN.",
+    "resp_protocol_errors": "Redis connections closed for a broken frame.",
+    "resp_slow_clients": "Redis connections closed for not reading their replies or messages.",
+    "resp_hits": "Reads of a key that found it.",
+    "resp_misses": "Reads of a key that did not find it.",
+    "resp_expired": "Expired keys that this node's sweeper deleted.",
+    "resp_evicted": "Keys that this node evicted for maxmemory.",
+    "resp_dropped_fills": "Writes of keys that follow a table, dropped as possibly stale.",
+    "resp_published": "PUBLISH commands received.",
+    "resp_scripts": "Runs of Lua scripts, retries included.",
+}
 #: Errors exported as 0 from the start: an alert on growth misses a series that begins at 1.
 _EXPECTED = ("25006", "28P01", "40001", "40003", "40P01", "53100", "53200", "57P03", "XX001")
 
@@ -139,6 +160,10 @@ def _of_stats(stats: Mapping[str, int]) -> Iterator[Metric]:
         yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
     for name, help_ in _COUNTERS.items():
         yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
+    for name, help_ in _RESP_GAUGES.items():
+        yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats.get(name, 0))
+    for name, help_ in _RESP_COUNTERS.items():
+        yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats.get(name, 0))
     for name, (help_, key) in _SECONDS.items():
         yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats[key] / 1_000)
     help_ = "Seconds spent in iterations of the reactor's event loop."

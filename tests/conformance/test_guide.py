@@ -15,10 +15,12 @@ CODE = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 def test_a_page_runs_as_it_stands(request: pytest.FixtureRequest, page: Path) -> None:
     code = "\n".join(CODE.findall(page.read_text()))
     distributes = "create_distributed_table" in code
-    cluster: Cluster = request.getfixturevalue(
-        "sharding_cluster" if distributes else "shared_cluster"
-    )
+    fixture = "sharding_cluster" if distributes else "shared_cluster"
+    cluster: Cluster = request.getfixturevalue("cache_cluster" if "redis" in code else fixture)
+    ports = {}
     for number, node in enumerate(cluster.nodes, 5001):
         assert str(number) in code, "it knows all nodes"
-        code = code.replace(str(number), str(node.pg.port))
+        ports[str(number)] = node.pg.port
+    ports |= {str(at): node.resp.port for at, node in enumerate(cluster.nodes, 6381) if node.resp}
+    code = re.sub("|".join(ports), lambda found: str(ports[found[0]]), code)
     exec(compile(code, page.name, "exec"), {"__name__": page.stem})

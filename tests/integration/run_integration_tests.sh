@@ -4,11 +4,12 @@
 #   run_integration_tests.sh ha        failover, Patroni's REST and HAProxy; needs root, to cut networks
 #   run_integration_tests.sh cluster   SQL through all nodes of a cluster
 #   run_integration_tests.sh citus     distributed and reference tables
+#   run_integration_tests.sh cache     the Redis protocol, and keys that are bound to tables
 #   run_integration_tests.sh all       every test of this folder
 #
 # What follows goes to pytest, as in: ha -m "not destructive". The status is pytest's.
 set -euo pipefail
-usage=$(sed -n '2,9s/^# \?//p' "$0")
+usage=$(sed -n '2,10s/^# \?//p' "$0")
 cd "$(dirname "$0")/../.."
 fail() { echo "$*" >&2; exit 2; }
 
@@ -16,6 +17,7 @@ case "${1:-help}" in
 ha) tests=tests/integration/test_ha_failover.py ;;
 cluster) tests=tests/integration/test_distributed_cluster.py ;;
 citus) tests=tests/integration/test_citus_sharding.py ;;
+cache) tests=tests/integration/test_cache_coherence.py ;;
 all) tests=tests/integration ;;
 help | -h | --help) echo "$usage" && exit ;;
 *) fail "$usage" ;;

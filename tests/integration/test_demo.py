@@ -20,4 +20,5 @@ def test_the_flights_are_distributed_and_every_sum_survives_a_kill(tmp_path):
     assert "Strategy: reference join, partial aggregate" in done.stdout
     assert "Task Count: 32" in done.stdout
     assert "every sum was 100,000" in done.stdout
-    assert "17 of 17 checks hold" in done.stdout
+    assert "no GET after an UPDATE was stale" in done.stdout
+    assert "20 of 20 checks hold" in done.stdout

@@ -49,6 +49,7 @@ def running_cluster(
     command: Sequence[str] = COMMAND,
     memory_bytes: int = MEMORY_BYTES,
     sql_memory_bytes: int = SQL_MEMORY_BYTES,
+    serves_resp: bool = False,
 ) -> Iterator[Cluster]:
     """Run a cluster that serves; afterwards its nodes are ended and have ended well."""
     cluster = Cluster(
@@ -59,6 +60,7 @@ def running_cluster(
         command=command,
         memory_bytes=memory_bytes,
         sql_memory_bytes=sql_memory_bytes,
+        serves_resp=serves_resp,
     )
     try:
         with cluster:

@@ -33,6 +33,7 @@ from phantomdb.core.resp import (
     kv_id,
 )
 from phantomdb.node.events import Events
+from phantomdb.node.parts import Parts
 
 TABLE = """
 CREATE SCHEMA kv;
@@ -177,6 +178,7 @@ def _run() -> None:
         bridge.node = node
 
     Node.__init__ = remember
+    Parts._make_cache = lambda *_: None
     Events.take = lambda events, event: bridge.take(event) or take(events, event)
     main(["start", *sys.argv[1:]])
 

@@ -37,7 +37,7 @@ ALLOWED = {
     "Zlib",
 }
 #: What a package says that knows no SPDX expressions, as one.
-SAID = {"BSD 2-Clause License": "BSD-2-Clause"}
+SAID = {"BSD 2-Clause License": "BSD-2-Clause", "MIT style": "MIT"}
 #: Fields that every line has.
 FIELDS = {"name", "use", "does", "why", "turned_down", "licence"}
 OPTIONAL = {"licence_exception", "named_in", "why_several", "released"}

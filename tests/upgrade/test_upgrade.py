@@ -18,7 +18,7 @@ from kit.cluster import running_cluster, session
 from upgrade.control_messages import MESSAGES
 
 from phantomdb.client.processes import NodeProcess
-from phantomdb.wire import membership, messages
+from phantomdb.wire import cache, membership, messages
 
 HERE = Path(__file__).parent
 RELEASES = sorted(path for path in HERE.iterdir() if (path / "control.bin").exists())
@@ -28,6 +28,7 @@ Row = tuple[Any, ...]
 #: Messages that release 0.1 did not have.
 NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver}
 NEWER |= {membership.Join, membership.Welcome, membership.NodeListUpdate, membership.Beacon}
+NEWER |= {cache.CacheRequest, cache.CacheAnswer}
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7
 #: Infinite dates are more than Python's own can say: the last two columns are read as text too.

@@ -60,6 +60,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         event_history=SimpleNamespace(look=lambda: None),
         shard_groups=SimpleNamespace(on_allocated=lambda: told.did.append(("shards", allocated))),
         transactions=who("transactions", "take"),
+        on_resp=who("cache", "take").take,
     )
     disk = events.DiskChanged("none", 1, 20, 5)
     wants = events.SessionWants(3, PlanWanted(1, b""))

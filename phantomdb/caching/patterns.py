@@ -1,0 +1,42 @@
+"""Redis's glob patterns: `*`, `?`, `[a-c]`, `[^a]` and backslash escapes."""
+
+import re
+from collections.abc import Callable
+
+from phantomdb.caching.limits import PATTERN_BYTES_MAX
+from phantomdb.caching.replies import ReplyError
+
+Matcher = Callable[[bytes], object]
+
+_TOKEN = re.compile(rb"\\(.)|\[(\^?)((?:\\.|[^\]]-.|[^\]])*)\]?|(.)", re.DOTALL)
+_CLASS_ITEM = re.compile(rb"\\(.)|(.)-(.)|(.)", re.DOTALL)
+
+
+def matcher(pattern: bytes) -> Matcher:
+    """Compile a pattern. Matching does not backtrack over stars, so it is never exponential."""
+    if len(pattern) > PATTERN_BYTES_MAX:
+        raise ReplyError(f"ERR pattern is longer than {PATTERN_BYTES_MAX} bytes")
+    runs = [b""]
+    for escaped, negation, items, plain in (it.groups() for it in _TOKEN.finditer(pattern)):
+        if plain == b"*":
+            runs.append(b"")
+        elif plain == b"?":
+            runs[-1] += b"."
+        elif items is not None:
+            runs[-1] += _class(items, is_negated=bool(negation))
+        else:
+            runs[-1] += re.escape(escaped or plain)
+    first, *others = runs
+    middle = b"".join(b"(?>.*?%b)" % run for run in others[:-1] if run)
+    last = b".*" + others[-1] if others else b""
+    return re.compile(first + middle + last, re.DOTALL).fullmatch
+
+
+def _class(items: bytes, *, is_negated: bool) -> bytes:
+    ranges = b""
+    for escaped, first, last, plain in _CLASS_ITEM.findall(items):
+        low, high = sorted((first, last)) if first else [escaped or plain] * 2
+        ranges += b"\\x%02x-\\x%02x" % (low[0], high[0])
+    if not ranges:
+        return b"." if is_negated else b"(?!)"
+    return b"[%b%b]" % (b"^" if is_negated else b"", ranges)

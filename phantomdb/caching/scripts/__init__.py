@@ -1,0 +1,1 @@
+"""Lua scripts. A script runs as a coroutine within one transaction, and yields to call commands."""

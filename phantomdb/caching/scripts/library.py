@@ -1,0 +1,88 @@
+"""The scripts that were loaded. They are rows of `kv.scripts`, so EVALSHA works on every node."""
+
+import hashlib
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from phantomdb.caching.limits import SCRIPT_BYTES_MAX
+from phantomdb.caching.peers import Peers
+from phantomdb.caching.replies import ReplyError
+from phantomdb.caching.scripts.interpreter import Interpreter
+from phantomdb.caching.store.sessions import Pool, byte_rows
+from phantomdb.caching.store.tables import Tables
+
+#: The scripts that a node keeps in memory, and the idle interpreters.
+_CACHED_MAX = 256
+_IDLE_MAX = 4
+_IS_SHA1 = re.compile(rb"[0-9a-fA-F]{40}").fullmatch
+
+
+def sha1_of(body: bytes) -> str:
+    """Return a script's name."""
+    return hashlib.sha1(body, usedforsecurity=False).hexdigest()
+
+
+class Library:
+    """Scripts by name, and the interpreters that run them."""
+
+    def __init__(self, pool: Pool, tables: Tables, peers: Peers) -> None:
+        self._pool = pool
+        self._tables = tables
+        self._peers = peers
+        self._cached: dict[str, bytes] = {}
+        self._idle: list[Interpreter] = []
+        peers.handlers["scripts flushed"] = lambda _peer, _values: self._cached.clear()
+
+    @contextmanager
+    def interpreter(self) -> Iterator[Interpreter]:
+        """Lend an interpreter. It is discarded after any error but a `ReplyError`."""
+        interpreter = self._idle.pop() if self._idle else Interpreter()
+        is_intact = False
+        try:
+            yield interpreter
+            is_intact = True
+        except ReplyError:
+            is_intact = True
+            raise
+        finally:
+            if is_intact and len(self._idle) < _IDLE_MAX:
+                self._idle.append(interpreter)
+
+    async def add(self, body: bytes) -> str:
+        """Check and store a script, and return its name."""
+        if len(body) > SCRIPT_BYTES_MAX:
+            raise ReplyError(f"ERR script is longer than {SCRIPT_BYTES_MAX} bytes")
+        sha1 = sha1_of(body)
+        if sha1 not in self._cached:
+            with self.interpreter() as interpreter:
+                interpreter.compile(body)
+            await self._tables.ensure_shared()
+            text = "INSERT INTO kv.scripts VALUES ($1, $2) ON CONFLICT (sha1) DO NOTHING"
+            await self._pool.query(text, sha1, body)
+            self._remember(sha1, body)
+        return sha1
+
+    async def find(self, name: bytes) -> bytes | None:
+        """Return the script with a name."""
+        if not _IS_SHA1(name):
+            return None
+        sha1 = name.decode().lower()
+        if sha1 not in self._cached:
+            await self._tables.ensure_shared()
+            found = await self._pool.query("SELECT body FROM kv.scripts WHERE sha1 = $1", sha1)
+            for [body] in byte_rows(found):
+                self._remember(sha1, body)
+        return self._cached.get(sha1)
+
+    async def flush(self) -> None:
+        """Delete all scripts."""
+        await self._tables.ensure_shared()
+        await self._pool.query("DELETE FROM kv.scripts")
+        self._cached.clear()
+        await self._peers.ask("scripts flushed", [])
+
+    def _remember(self, sha1: str, body: bytes) -> None:
+        if len(self._cached) >= _CACHED_MAX:
+            del self._cached[next(iter(self._cached))]
+        self._cached[sha1] = body

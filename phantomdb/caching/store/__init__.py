@@ -1,0 +1,1 @@
+"""Stores keys in SQL tables, and runs commands as transactions over them."""

@@ -1,0 +1,25 @@
+"""Clients of the shared node with a Redis listener, on an empty cache."""
+
+import pytest
+from kit.cluster import session
+from kit.resp import Raw, client
+
+
+@pytest.fixture
+def cache(cache_node):
+    with client(cache_node) as cache:
+        cache.flushall()
+        yield cache
+    assert "Traceback" not in cache_node.log.read_text()
+
+
+@pytest.fixture
+def raw(cache_node, cache):  # noqa: ARG001 - it empties the cache
+    with Raw(cache_node.resp.port) as raw:
+        yield raw
+
+
+@pytest.fixture
+def db(cache_node):
+    with session(cache_node) as db:
+        yield db

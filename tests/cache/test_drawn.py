@@ -1,0 +1,201 @@
+"""Drawn sequences of commands get the replies of Redis 7, with the core's shortcut on and off."""
+
+import os
+from random import Random
+
+import pytest
+from kit.cluster import running_cluster
+from kit.drawn_commands import FAMILIES, draw, large_collections
+from kit.resp import Raw, redis_server
+
+from phantomdb.client.processes import COMMAND
+
+#: The sequences of each slow test.
+SEEDS = int(os.environ.get("PHANTOM_SEEDS", "8"))
+FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "1"))
+UNORDERED = {
+    "KEYS",
+    "HKEYS",
+    "HVALS",
+    "SMEMBERS",
+    "SUNION",
+    "SINTER",
+    "SDIFF",
+    "SPOP",
+    "SRANDMEMBER",
+}
+RANDOM = {"HRANDFIELD", "ZRANDMEMBER"}
+
+
+@pytest.fixture(scope="module")
+def redis_port(tmp_path_factory):
+    # Redis looks at the timeouts of blocked clients only this often.
+    with redis_server(tmp_path_factory.mktemp("redis"), "--hz", "200") as server:
+        yield server.port
+
+
+@pytest.fixture(scope="module", params=["shortcut", pytest.param("python", marks=pytest.mark.slow)])
+def port(request, tmp_path_factory):
+    if request.param == "shortcut":
+        yield request.getfixturevalue("cache_node").resp.port
+        return
+    directory, command = tmp_path_factory.mktemp("python"), (*COMMAND, "--no-resp-shortcut")
+    with running_cluster(directory, nodes=1, command=command, serves_resp=True) as cluster:
+        yield cluster.nodes[0].resp.port
+
+
+def in_order(elements, width=1):
+    return sorted((elements[at : at + width] for at in range(0, len(elements), width)), key=repr)
+
+
+def comparable(words, reply):
+    """Remove from a reply what Redis leaves open: some orders, and the passing of time."""
+    name = words[0]
+    kind, elements = reply if isinstance(reply, tuple) else ("*", reply)
+    if name in ("TTL", "PTTL") and reply[:1] == ":" and int(reply[1:]) > 0:
+        return f"{int(reply[1:]):.1e}"
+    if not isinstance(elements, list):
+        return reply
+    if name.endswith("SCAN"):
+        return elements[0], in_order(elements[1], 2 if name in ("HSCAN", "ZSCAN") else 1)
+    if name == "HGETALL":
+        return kind, in_order(elements, 2)
+    return (kind, in_order(elements)) if name in UNORDERED | RANDOM else reply
+
+
+def comparables(commands, replies, queued):
+    """Return the comparable replies. `queued` tracks the commands that await an EXEC."""
+    found = []
+    for words, reply in zip(commands, replies, strict=True):
+        if words == ["EXEC"] and isinstance(reply, list) and len(reply) == len(queued):
+            found.append(list(map(comparable, queued, reply)))
+        else:
+            found.append(comparable(words, reply))
+        if reply == "+QUEUED":
+            queued.append(words)
+        elif words[0] == "MULTI" and reply == "+OK":
+            queued.clear()
+    return found
+
+
+def contents(raw):
+    """Return every key of the two databases, with its value and whether it expires."""
+    readers = {
+        "+string": ("GET",),
+        "+hash": ("HGETALL",),
+        "+list": ("LRANGE", 0, -1),
+        "+set": ("SMEMBERS",),
+        "+zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+    }
+    found = {}
+    raw("DISCARD")
+    for number in (0, 1):
+        raw("SELECT", number)
+        for key in raw("KEYS", "*"):
+            name, *rest = readers[raw("TYPE", key)]
+            value = comparable([name], raw(name, key, *rest))
+            found[number, key] = value, comparable(["TTL"], raw("TTL", key))
+    return found
+
+
+def compare(port, redis_port, family, seed, length):
+    random = Random(f"{family} {seed}")
+    with Raw(port) as ours, Raw(redis_port) as theirs:
+        setup = [["HELLO", 2 + seed % 2], ["FLUSHALL"], *(large_collections() * (seed // 2 % 2))]
+        assert ours.pipeline(setup)[1:] == theirs.pipeline(setup)[1:]
+        history, our_queue, their_queue = [], [], []
+        while len(history) < length:
+            commands = [draw(random, family) for _ in range(random.choice([1, 1, 1, 2, 8]))]
+            expected = comparables(commands, theirs.pipeline(commands), their_queue)
+            found = comparables(commands, ours.pipeline(commands), our_queue)
+            for words, reply, wanted in zip(commands, found, expected, strict=True):
+                history.append(repr(words)[:200])
+                assert reply == wanted, f"seed {seed}, after\n" + "\n".join(history[-8:])
+        assert contents(ours) == contents(theirs), f"seed {seed}"
+
+
+@pytest.mark.parametrize("family", FAMILIES)
+def test_a_short_sequence_gets_the_replies_of_redis(port, redis_port, family):
+    compare(port, redis_port, family, seed=list(FAMILIES).index(family), length=100)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("family", FAMILIES)
+def test_long_sequences_get_the_replies_of_redis(port, redis_port, family):
+    for seed in range(FIRST_SEED, FIRST_SEED + SEEDS):
+        compare(port, redis_port, family, seed, length=300)
+
+
+SCRIPTS = [
+    "return {KEYS[1], ARGV[1], #ARGV, 3.9, -3.9, true, false, nil, 1}",
+    "return {1, {2, {ok='fine'}, {err='MY error'}}}",
+    "return 1e30",
+    "return redis.status_reply('PONG')",
+    "return redis.error_reply('x')",
+    "return redis.error_reply('-MY x')",
+    "return undefined",
+    "leaked = 1",
+    "\n\nerror('x')",
+    "error({err='MY y'})",
+    "retur 1",
+    "return redis.call('set', KEYS[1], 0.1)",
+    "return {redis.call('get', KEYS[1]), redis.call('get', 'none') == false}",
+    "redis.call('set', 'kept', 1)\nreturn redis.call('lpush', KEYS[1], 1)",
+    "return redis.call('get', 'kept')",
+    "return redis.pcall('lpush', KEYS[1], 1)",
+    "return {pcall(redis.call, 'lpush', KEYS[1], 1)}",
+    "return {pcall(function() return redis.call('incr', 'kept') end)}",
+    "return {xpcall(function() error('a', 0) end, function(e) return e .. 'b' end)}",
+    "return redis.call('nosuch')",
+    "return redis.call('get')",
+    "return redis.call()",
+    "return redis.call('get', {})",
+    "return redis.call('multi')",
+    "redis.call('zadd', 'z', 1.5, 'a') return redis.call('zrange', 'z', 0, -1, 'withscores')",
+    "redis.setresp(3) return redis.call('zscore', 'z', 'a').double * 2",
+    "redis.call('hset', 'h', 'a', 1) return redis.call('hgetall', 'h')",
+    "redis.setresp(3) return redis.call('hgetall', 'h')",
+    "return redis.call('blpop', 'none', 0)",
+    "redis.call('select', 1) redis.call('set', 'other', 1) return redis.call('dbsize')",
+    "return redis.call('exists', 'other')",
+    "return redis.sha1hex('')",
+    "return cjson.encode({1, 2.5, 'a/b\\n\\255', {}, {a=1e20}, 0.1, cjson.null, true})",
+    """local it = cjson.decode('{"a":[null,"\\\\u00e9"]}').a return {it[1] == cjson.null, it[2]}""",
+    "local t = {3, 1, 2} table.sort(t) return table.concat(t, ',') .. ('x'):rep(2):upper()",
+    "return {string.match(('k:12:'):rep(999) .. 'end', '^(%a+):(%d+):.-(e.*)$')}",
+    "return {string.gsub(('ab  cd '):rep(999), '%f[%w](%w+)%s*()', '<%2%1>', 5)}",
+    """local n = 0
+    for a, b in (('(a(b))=1,'):rep(999)):gmatch('(%b())=(%d*),?') do n = n + #a + b end return n""",
+    "return {string.find(('x'):rep(5000) .. 'aa]', '([^x]+)%1[]]?%s*$', -100)}",
+]
+OTHERS = """
+EVAL x -1; EVAL x 2 a; EVALSHA ff 0; EVAL_RO return(redis.call('del','k')) 0; SCRIPT nosuch; SCRIPT
+SCRIPT LOAD return(7); SCRIPT EXISTS 9d3fd9e0b7c3f7e5e4fd0b5b7a7e7b1b0b7f2a11 x; SCRIPT FLUSH x
+CLIENT GETNAME; CLIENT SETNAME né; CLIENT SETNAME n; CLIENT GETNAME; CLIENT KILL; CLIENT KILL ID 0
+CLIENT KILL 1.2.3.4:5; CLIENT LIST TYPE x; CLIENT REPLY x; CONFIG GET
+CONFIG GET maxmemory databases x
+CONFIG SET a b; CONFIG SET maxmemory x; CONFIG SET maxmemory-policy x; CONFIG SET maxmemory 1 b
+CONFIG SET maxmemory-samples 0; CONFIG SET databases 3; HELLO 4; HELLO x; HELLO 3 x; AUTH a b
+AUTH a b c; COMMAND GETKEYS mset a 1 b 2; COMMAND GETKEYS zunionstore d 2 a b; COMMAND GETKEYS x y
+SELECT x; PING a b; WAIT 0 0; FLUSHDB x; SCAN x; SCAN 0 COUNT 0; BLPOP k -1; BLPOP k x; RANDOMKEY x
+SET k v EXAT 4000000000; EXPIRETIME k; PEXPIRETIME k; OBJECT ENCODING k; OBJECT ENCODING none
+WATCH k; MULTI; WATCH k; SET k w; PUBLISH c m; EXEC; WATCH k; SET k x; MULTI; GET k; EXEC
+WATCH none; RPUSH none 1; MULTI; EXEC; WATCH k; DEL k; UNWATCH; MULTI; EXEC; MULTI; EXEC x; EXEC
+UNSUBSCRIBE; PUBSUB NUMSUB a b; PUBSUB NUMPAT; PUBSUB CHANNELS; SUBSCRIBE a
+PSUBSCRIBE a*; PING; PING x
+GET k; PUNSUBSCRIBE; UNSUBSCRIBE b; RESET; GET k"""
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_scripts_and_commands_without_keys_get_the_replies_of_redis(port, redis_port, protocol):
+    scripts = [["EVAL", script, 1, "k", "argument"] for script in SCRIPTS]
+    others = [it.split() for it in OTHERS.strip().replace("\n", ";").split(";")]
+    with Raw(port) as ours, Raw(redis_port) as theirs:
+        found, expected = [], []
+        for raw, replies in ((ours, found), (theirs, expected)):
+            raw.pipeline([["HELLO", protocol], ["FLUSHALL"]])
+            for words in scripts + others:
+                name = "HGETALL" if words[0] == "CONFIG" else words[0]
+                replies.append((words, comparable([name], raw(*words))))
+    differences = [f"{a}, not {b[1]}" for a, b in zip(found, expected, strict=True) if a != b]
+    assert not differences, "\n".join(differences)

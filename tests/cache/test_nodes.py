@@ -1,0 +1,63 @@
+"""What one node's clients do reaches those of the others."""
+
+from contextlib import ExitStack
+
+import pytest
+from kit.cluster import wait_until
+from kit.resp import Raw
+
+
+@pytest.fixture
+def raws(cache_cluster):
+    with ExitStack() as stack:
+        yield [stack.enter_context(Raw(node.resp.port)) for node in cache_cluster.nodes]
+
+
+def test_messages_reach_subscribers_on_all_nodes_in_order(cache_cluster, raws):
+    publisher, by_name, by_pattern = raws
+    assert by_name("SUBSCRIBE", "news") == [b"subscribe", b"news", ":1"]
+    by_pattern("HELLO", 3)
+    assert by_pattern("PSUBSCRIBE", "n*") == (">", [b"psubscribe", b"n*", ":1"])
+    node = cache_cluster.nodes[0]
+    wait_until(node, "the nodes know each other", lambda: publisher("PUBLISH", "n", "") == ":1")
+    assert publisher("PUBSUB", "CHANNELS") == [b"news"]
+    assert publisher("PUBSUB", "NUMSUB", "news", "none") == [b"news", ":1", b"none", ":0"]
+    messages = [b"1", bytes(range(256)) * 4_000, b""]
+    assert publisher.pipeline([["PUBLISH", "news", it] for it in messages]) == [":2"] * 3
+    publisher("EVAL", "redis.call('publish', 'news', 'scripted')", 0)
+    messages.append(b"scripted")
+    assert [by_name.read() for _ in messages] == [[b"message", b"news", it] for it in messages]
+    while (first := by_pattern.read())[1][2] == b"n":
+        pass
+    received = [first, *(by_pattern.read() for _ in messages[1:])]
+    assert received == [(">", [b"pmessage", b"n*", b"news", it]) for it in messages]
+
+
+def test_a_push_ends_a_blocking_pop_on_another_node(cache_cluster, raws):
+    pusher, popper, _ = raws
+    popper.send("BLMOVE", "waiting", "taken", "LEFT", "RIGHT", 0)
+    with Raw(cache_cluster.nodes[1].resp.port) as beside:
+        node = cache_cluster.nodes[1]
+        wait_until(node, "it blocks", lambda: b"blocked_clients:1" in beside("INFO", "clients"))
+    assert pusher("RPUSH", "waiting", "job") == ":1"
+    assert popper.read() == b"job"
+    assert pusher("LPOP", "taken") == b"job"
+
+
+def test_a_script_is_loaded_and_flushed_for_all_nodes(cache_cluster, raws):
+    sha1 = raws[0]("SCRIPT", "LOAD", "return 7")
+    assert [raw("EVALSHA", sha1, 0) for raw in raws] == [":7"] * 3
+    assert raws[1]("SCRIPT", "FLUSH") == "+OK"
+    wait_until(
+        cache_cluster.nodes[0],
+        "no node has the script",
+        lambda: all(raw("EVALSHA", sha1, 0).startswith("-NOSCRIPT") for raw in raws),
+    )
+
+
+def test_a_write_through_another_node_fails_a_watch(raws):
+    watcher, writer, _ = raws
+    for write in (["SET", "watched", 1], ["SET", "watched", 1], ["DEL", "watched"]):
+        assert watcher("WATCH", "watched") == "+OK"
+        writer(*write)
+        assert watcher.pipeline([["MULTI"], ["SET", "watched", 2], ["EXEC"]])[-1] == "*-1"

@@ -1,0 +1,143 @@
+"""Redis clients while nodes are killed."""
+
+import os
+import subprocess
+import sys
+import threading
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from celery import chord
+from kit import celery_tasks
+from kit.cluster import LOOK_S, ROWS_GROUP, WAIT_S, running_cluster, wait_until
+from kit.resp import Raw, client
+
+from phantomdb.client import view
+
+#: Each adds 1 to a counter and returns the sum: by the core, by Python, in EXEC, and in a script.
+INCREMENTS = {
+    "shortcut": [["INCR", "shortcut"]],
+    "python": [["HINCRBY", "python", "n", 1]],
+    "exec": [["MULTI"], *(["INCR", f"exec:{number}"] for number in range(4)), ["EXEC"]],
+    "script": [["EVAL", "return redis.call('incr', KEYS[1])", 1, "script"]],
+}
+
+
+def shard_leaders(cluster, asked):
+    groups = view.ask(asked.admin, LOOK_S).groups
+    return [cluster.node(it.leader) for it in groups if it.id > ROWS_GROUP and it.leader]
+
+
+def kill_a_shard_leader(cluster, gateway):
+    """Kill a node other than `gateway` that leads a shard."""
+    found = []
+
+    def is_found():
+        found[:] = [it for it in shard_leaders(cluster, gateway) if it is not gateway]
+        return bool(found)
+
+    wait_until(gateway, "another node leads a shard", is_found)
+    victim = Counter(found).most_common(1)[0][0]
+    victim.kill()
+    return victim
+
+
+def test_increments_sum_exactly_across_failovers(tmp_path):
+    sums = {name: [] for name in INCREMENTS}
+    unknown, stop = {name: [] for name in INCREMENTS}, threading.Event()
+
+    def count(name):
+        with Raw(gateway.resp.port) as raw:
+            while not stop.wait(0.01):
+                reply = raw.pipeline(INCREMENTS[name])[-1]
+                if isinstance(reply, list):
+                    [reply] = set(reply)
+                if reply.startswith(":"):
+                    sums[name].append(int(reply[1:]))
+                elif reply.startswith("-UNKNOWN"):
+                    unknown[name].append(reply)
+                else:
+                    assert reply.startswith(("-TRYAGAIN", "-CLUSTERDOWN", "-READONLY"))
+
+    def wait_for_progress():
+        wanted = {name: len(found) + 20 for name, found in sums.items()}
+
+        def has_progressed():
+            assert not [it.result() for it in counting if it.done()]
+            return all(len(sums[name]) >= wanted[name] for name in sums)
+
+        wait_until(gateway, "all counters advance", has_progressed)
+
+    with running_cluster(tmp_path, serves_resp=True) as cluster, ThreadPoolExecutor(8) as pool:
+        gateway = cluster.nodes[0]
+        counting = [pool.submit(count, name) for name in list(INCREMENTS) * 2]
+        try:
+            for _ in range(3):
+                wait_for_progress()
+                victim = kill_a_shard_leader(cluster, gateway)
+                wait_for_progress()
+                victim.start()
+                victim.wait_ready()
+        finally:
+            stop.set()
+        assert [it.result() for it in counting] == [None] * 8
+        with client(victim) as cache:
+            stored = [
+                cache.get("shortcut"),
+                cache.hget("python", "n"),
+                *cache.mget("exec:3", "script"),
+            ]
+    for name, total in zip(INCREMENTS, map(int, stored), strict=True):
+        assert len(set(sums[name])) == len(sums[name]), f"{name} returned a sum twice"
+        assert len(sums[name]) <= total <= len(sums[name]) + len(unknown[name]), name
+    print({name: (len(sums[name]), unknown[name]) for name in sums})  # noqa: T201
+
+
+def test_a_write_without_a_majority_is_never_called_failed_if_it_happens(tmp_path):
+    with running_cluster(tmp_path, serves_resp=True) as cluster:
+        gateway, *others = cluster.nodes
+        with Raw(gateway.resp.port) as raw:
+            assert raw("HINCRBY", "counter", "n", 1) == ":1"
+            for node in others:
+                node.pause()
+            reply = raw("HINCRBY", "counter", "n", 1)
+            assert raw("PING") == "+PONG"
+            for node in others:
+                node.resume()
+            code = reply.split()[0]
+            assert code in ("-UNKNOWN", "-CLUSTERDOWN", "-READONLY", "-TRYAGAIN")
+            wait_until(
+                gateway, "reads go on", lambda: isinstance(raw("HGET", "counter", "n"), bytes)
+            )
+            assert raw("HGET", "counter", "n") in ((b"1", b"2") if code == "-UNKNOWN" else (b"1",))
+
+
+# Celery leaves its connections to the garbage collector.
+@pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::DeprecationWarning")
+def test_celery_finishes_every_task_while_a_leader_is_killed(tmp_path):
+    with running_cluster(tmp_path, serves_resp=True) as cluster:
+        gateway = cluster.nodes[0]
+        url = f"redis://{gateway.resp}"
+        app = celery_tasks.application(url)
+        command = [sys.executable, "-m", "celery", "-A", "celery_tasks", "worker"]
+        environment = os.environ | {"PHANTOMDB_TEST_RESP": url}
+        with subprocess.Popen(
+            [*command, "--pool", "threads", "--concurrency", "2"],
+            cwd=Path(celery_tasks.__file__).parent,
+            env=environment,
+        ) as worker:
+            try:
+                total = app.tasks["total"]
+                assert total.delay([1, 2]).get(2 * WAIT_S) == 3
+                results = [total.delay([number, 1]) for number in range(30)]
+                kill_a_shard_leader(cluster, gateway)
+                results += [total.delay([number, 1]) for number in range(30, 60)]
+                assert [result.get(WAIT_S) for result in results] == list(range(1, 61))
+                assert chord(total.s([number]) for number in range(5))(total.s()).get(WAIT_S) == 10
+                assert app.control.ping(timeout=WAIT_S, limit=1)
+            finally:
+                worker.kill()
+                results = None
+                app.close()
