@@ -29,6 +29,9 @@ def is_password(verifier: str, password: str) -> bool:
 def kv_id(key: bytes) -> bytes:
     """Return eight bytes of a key's hash, followed by the key."""
 
+def shard_of_text(text: str, count: int) -> int:
+    """Return which of `count` shards holds a text in the distribution column, from 0."""
+
 def check_setting(name: str, value: str) -> None:
     """Raise `CoreError` unless a session could set `name` to `value`."""
 
@@ -105,9 +108,9 @@ class Reactor:
     ) -> Reactor:
         """Start the thread, which takes ownership of the listening sockets.
 
-        `doors` holds the listeners' file descriptors for peers, clients, readers, operators and
-        Redis clients. `slots` holds the connection limits for peers, for all clients together, and
-        for operators. Clients are served only after `open_clients`.
+        `doors` holds the listeners' file descriptors for peers, clients, readers, operators, Redis
+        clients and search clients. `slots` holds the connection limits for peers, for all clients
+        together, and for operators. Clients are served only after `open_clients`.
         """
 
     def attach(self, core: NodeCore) -> None:

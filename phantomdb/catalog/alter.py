@@ -582,6 +582,7 @@ _ACTIONS: dict[str, Callable[..., Altered]] = {
     "set_schema": _set_schema,
     "set_owner": _set_owner,
     "set_prefix": _set_prefix,
+    "set_search_mapping": lambda table, text: (replace(table, search_mapping=text), None),
     "rename_column": _rename_column,
     "add_column": _add_column,
     "drop_column": _drop_column,

@@ -337,9 +337,10 @@ def _decode_of_relations(
 
 def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateTable:
     schema, name, columns, key, key_name, sequences, indexes, checks = fields[:8]
-    if_not_exists, prefixes = fields[8:]
+    if_not_exists, prefixes, mapping = fields[8:]
     read = tuple(Column.read(column) for column in columns)
     table = Table(0, 1, 0, FIRST_SET, schema, name, read, tuple(key), key_name)
+    table = replace(table, search_mapping=mapping)
     table = replace(
         table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes)
     )

@@ -22,6 +22,8 @@ FORMAT, FORMAT_WITH_RULES, FORMAT_WITH_FORMULAS = 1, 2, 3
 FORMAT_DISTRIBUTED = 4
 #: The format of a table with key prefixes.
 FORMAT_WITH_PREFIXES = 5
+#: The format of a table with a search mapping.
+FORMAT_WITH_MAPPING = 6
 #: So many fields has one that says all.
 _FIELDS_WITH_RULES = 16
 #: What a descriptor says it is of.
@@ -408,6 +410,8 @@ class Table:
     distribution: Reference | Sharding | None = None
     #: The options `phantom.key_prefix` and `phantom.follow_prefix`.
     prefixes: tuple[str | None, str | None] = (None, None)
+    #: The option `phantom.search_mapping`.
+    search_mapping: str | None = None
 
     @property
     def sharding(self) -> Sharding | None:
@@ -435,7 +439,8 @@ class Table:
         ]
         rules.append(self.referenced_by)
         has_rules = any(rules)
-        has_prefixes = self.prefixes != (None, None)
+        has_mapping = self.search_mapping is not None
+        has_prefixes = self.prefixes != (None, None) or has_mapping
         says_distribution = self.distribution is not None or has_prefixes
         says_access = self.access is not None or says_distribution
         says_view = self.view is not None or says_access
@@ -447,6 +452,8 @@ class Table:
             format_number = FORMAT_WITH_FORMULAS
         if says_distribution:
             format_number = FORMAT_WITH_PREFIXES if has_prefixes else FORMAT_DISTRIBUTED
+        if has_mapping:
+            format_number = FORMAT_WITH_MAPPING
         return cbor2.dumps(
             [
                 format_number,
@@ -466,6 +473,7 @@ class Table:
                 *([self.access and self.access.write()] if says_access else []),
                 *([self.distribution and self.distribution.fields()] if says_distribution else []),
                 *([self.prefixes] if has_prefixes else []),
+                *([self.search_mapping] if has_mapping else []),
             ]
         )
 
@@ -473,7 +481,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Read one; fields that a newer node appended are passed over."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_WITH_PREFIXES, f"a descriptor of format {values[0]}"
+        assert values[0] <= FORMAT_WITH_MAPPING, f"a descriptor of format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
@@ -500,7 +508,8 @@ class Table:
             View.read(view) if kind == VIEW else None,
             access and Access.read(access),
             _read_distribution(values[19]) if values[0] >= FORMAT_DISTRIBUTED else None,
-            tuple(values[20]) if values[0] == FORMAT_WITH_PREFIXES else (None, None),
+            tuple(values[20]) if values[0] >= FORMAT_WITH_PREFIXES else (None, None),
+            values[21] if values[0] >= FORMAT_WITH_MAPPING else None,
         )
 
 

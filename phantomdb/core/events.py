@@ -210,6 +210,13 @@ class HttpRequest:
 
 
 @dataclass(frozen=True, slots=True)
+class SearchRequest:
+    """A request to the search listener."""
+
+    http: HttpRequest
+
+
+@dataclass(frozen=True, slots=True)
 class Distrusted:
     """A handshake with a node failed; `dialled` is true if this node opened the connection."""
 
@@ -325,6 +332,7 @@ Event = (
     | ClientsGone
     | SlowTurn
     | RespEvent
+    | SearchRequest
 )
 
 
@@ -349,6 +357,7 @@ _PLAIN: dict[str, Callable[..., Event | Reply]] = {
     "control": ControlReceived,
     "first": FirstHeard,
     "http": HttpRequest,
+    "search": lambda *fields: SearchRequest(HttpRequest(*fields)),
     "distrusted": Distrusted,
     "link_up": LinkUp,
     "link_down": LinkDown,

@@ -78,8 +78,8 @@ class Reactor:
     ) -> "Reactor":
         """Start the thread, which takes ownership of the listening sockets.
 
-        `doors` holds the listeners' file descriptors in five lists: for peers, clients, readers,
-        operators and Redis clients.
+        `doors` holds the listeners' file descriptors in six lists: for peers, clients, readers,
+        operators, Redis clients and search clients.
         """
         seed = int.from_bytes(world.random.randbytes(8), "big")
         connections_max = (slots.peer, slots.pg, slots.admin)

@@ -34,11 +34,12 @@ class Listeners:
     readers: tuple[Listener, ...]
     admin: Listener
     resp: tuple[Listener, ...] = ()
+    search: tuple[Listener, ...] = ()
 
     @property
     def by_kind(self) -> list[tuple[Listener, ...]]:
         """The sockets, grouped by kind in the reactor's order."""
-        return [self.peers, self.clients, self.readers, (self.admin,), self.resp]
+        return [self.peers, self.clients, self.readers, (self.admin,), self.resp, self.search]
 
     @classmethod
     def open(cls, settings: NodeSettings, world: World) -> Self:

@@ -36,6 +36,7 @@
 /// 32768 the list of nodes, joins, changes of a group's members, and snapshots
 /// 65536 fragments of distributed plans
 /// 131072 descriptors of tables with key prefixes; the `phantom` functions; control messages of the cache
+/// 262144 descriptors of tables with a search mapping; control messages of search
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -54,6 +55,7 @@ pub const FEATURES: u64 = 1
     | FRAGMENTS
     | SHARDS
     | CACHE
+    | SEARCH
     | MEMBERS;
 
 /// Feature bit: heartbeats summarise idle groups.
@@ -88,6 +90,8 @@ const SHARDS: u64 = 16_384;
 const FRAGMENTS: u64 = 65_536;
 /// Feature bit: key prefixes of tables, and the cache of the Redis protocol.
 const CACHE: u64 = 131_072;
+/// Feature bit: search indexes.
+const SEARCH: u64 = 262_144;
 /// Feature bit: nodes join and leave, and groups change their members.
 pub const MEMBERS: u64 = 32_768;
 

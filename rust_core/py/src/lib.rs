@@ -8,6 +8,7 @@ mod reactor;
 mod resp;
 mod security;
 
+use phantom_sql::catalog::Sharding;
 use phantom_sql::settings::{POSTGRES_VERSION, Settings};
 use phantom_wire::scram::Verifier;
 use pyo3::prelude::*;
@@ -32,6 +33,7 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(is_password, module)?)?;
     module.add_function(wrap_pyfunction!(check_setting, module)?)?;
     module.add_function(wrap_pyfunction!(resp::kv_id, module)?)?;
+    module.add_function(wrap_pyfunction!(shard_of_text, module)?)?;
     module.add_class::<resp::Resp>()?;
     module.add_class::<node::NodeCore>()?;
     module.add_class::<security::Security>()?;
@@ -46,6 +48,11 @@ fn is_password(verifier: &str, password: &str) -> bool {
 #[pyfunction]
 fn check_setting(name: &str, value: &str) -> PyResult<()> {
     Settings::new("").set(name, Some(value)).map_err(|error| raise(&error))
+}
+
+#[pyfunction]
+fn shard_of_text(text: &str, count: u16) -> u32 {
+    Sharding::new(1, 0, u32::from(count)).set_of_text(text)
 }
 
 /// Converts an error of the core to a Python exception: (SQLSTATE, message).

@@ -58,6 +58,7 @@ pub(crate) fn trust_of(admission: Admission) -> (&'static str, String) {
 
 fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
     let bytes = |bytes: &[u8]| PyBytes::new(py, bytes);
+    let of_http = if matches!(event, Event::Search { .. }) { "search" } else { "http" };
     match event {
         Event::Core(it) => ("core", bytes(&it)).into_pyobject(py),
         Event::ElectionDue(groups) => {
@@ -84,10 +85,11 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
         Event::Distrusted { with, dialled, why } => {
             ("distrusted", with, dialled, why).into_pyobject(py)
         }
-        Event::Http { conn, from, admission, request } => {
+        Event::Http { conn, from, admission, request }
+        | Event::Search { conn, from, admission, request } => {
             let (trust, said) = trust_of(admission);
             let Request { method, path, query, headers, body } = request;
-            ("http", conn.number(), from, trust, said, method, path, query, headers, bytes(&body))
+            (of_http, conn.number(), from, trust, said, method, path, query, headers, bytes(&body))
                 .into_pyobject(py)
         }
         Event::LinkUp(peer, link) => ("link_up", peer.0, bytes(&link)).into_pyobject(py),
@@ -105,7 +107,7 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
 impl Reactor {
     #[staticmethod]
     fn start(
-        doors: [Vec<RawFd>; 5],
+        doors: [Vec<RawFd>; 6],
         slots: (usize, usize, usize),
         startup_s: f64,
         handshake_s: f64,
@@ -115,7 +117,8 @@ impl Reactor {
         let listening = |(fds, kind): (Vec<RawFd>, Kind)| {
             fds.into_iter().map(move |fd| Listening { socket: own(fd), kind })
         };
-        let kinds = [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators, Kind::Resp];
+        let kinds =
+            [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators, Kind::Resp, Kind::Search];
         let listening = doors.into_iter().zip(kinds).flat_map(listening).collect();
         let (peers_max, clients_max, operators_max) = slots;
         let limits = Limits {

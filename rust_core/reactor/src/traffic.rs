@@ -86,6 +86,17 @@ pub enum Event {
         /// The request.
         request: Request,
     },
+    /// A request to the search listener. Answered by `Respond`.
+    Search {
+        /// The connection.
+        conn: ConnId,
+        /// Its address.
+        from: String,
+        /// The authentication that the connection provides or requires.
+        admission: Admission,
+        /// The request.
+        request: Request,
+    },
     /// A link is up; the core has been told.
     LinkUp(NodeId, LinkName),
     /// A link went down, or failed before it was complete, with the reason.
@@ -145,7 +156,7 @@ pub enum Command {
     /// Transfers leadership: a token, the group, and the transfer target (`NONE` for any). The
     /// completion reports whether the transfer could start.
     Leave(u64, GroupId, NodeId),
-    /// Responds to an admin request.
+    /// Responds to an admin or search request.
     Respond(ConnId, Response),
     /// Updates the facts about the node that only the control plane knows.
     Describe(Arc<Profile>),

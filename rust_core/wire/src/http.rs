@@ -1,7 +1,7 @@
 //! A sans-IO HTTP/1.1 server (RFC 9112): bytes in, complete requests out, one at a time.
 //!
-//! - A body needs a `Content-Length`. Chunked bodies are refused (411), so that a proxy cannot
-//!   disagree about where a request ends.
+//! - A body needs a `Content-Length`. Only a session for large bodies also takes chunks, and never
+//!   both in one request, so that a proxy cannot disagree about where a request ends.
 //! - Nothing is read after a malformed request.
 //! - Routing is the caller's job.
 
@@ -13,6 +13,11 @@ const HEAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 100;
 /// A body, in bytes: it is held before anybody has logged in, and the largest is a cluster's settings.
 const BODY_BYTES_MAX: usize = 64 << 10;
+/// A body of a session for large bodies, in bytes: Elasticsearch's limit.
+const LARGE_BODY_BYTES_MAX: usize = 100 << 20;
+/// The line before a chunk, in bytes.
+const CHUNK_LINE_BYTES_MAX: usize = 1 << 10;
+const TOO_LARGE: &str = "a body has at most 100 MiB";
 /// The interim response for a client that sent `Expect: 100-continue`.
 pub const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 /// The media type of most answers.
@@ -56,20 +61,32 @@ impl Request {
             .any(|it| it.trim().eq_ignore_ascii_case(word))
     }
 
-    fn body_bytes(&self) -> Result<usize, Response> {
-        if self.values("transfer-encoding").next().is_some() {
-            return Err(Response::refusal(411, "a body needs a Content-Length"));
+    /// The length of the body; `None` if it comes in chunks.
+    fn body_bytes(&self, is_large: bool) -> Result<Option<usize>, Response> {
+        let (mut codings, mut lengths) =
+            (self.values("transfer-encoding"), self.values("content-length"));
+        if let Some(coding) = codings.next() {
+            let is_chunked = coding.eq_ignore_ascii_case("chunked") && codings.next().is_none();
+            return match (is_large, is_chunked && lengths.next().is_none()) {
+                (true, true) => Ok(None),
+                (true, false) => Err(Response::refusal(400, "send chunks or a Content-Length")),
+                (false, _) => Err(Response::refusal(411, "a body needs a Content-Length")),
+            };
         }
-        let mut lengths = self.values("content-length");
-        let Some(length) = lengths.next() else { return Ok(0) };
+        let Some(length) = lengths.next() else { return Ok(Some(0)) };
         if lengths.next().is_some()
             || length.is_empty()
             || !length.bytes().all(|it| it.is_ascii_digit())
         {
             return Err(Response::refusal(400, "Content-Length is not one number"));
         }
-        let length = length.parse().ok().filter(|length| *length <= BODY_BYTES_MAX);
-        length.ok_or_else(|| Response::refusal(413, "a body has at most 64 KiB"))
+        let (most, why) = if is_large {
+            (LARGE_BODY_BYTES_MAX, TOO_LARGE)
+        } else {
+            (BODY_BYTES_MAX, "a body has at most 64 KiB")
+        };
+        let length = length.parse().ok().filter(|length| *length <= most);
+        length.map(Some).ok_or_else(|| Response::refusal(413, why))
     }
 }
 
@@ -114,14 +131,36 @@ pub enum Heard {
 #[derive(Debug, Default)]
 pub struct HttpSession {
     input: Vec<u8>,
-    /// A request whose body has not come, and its length.
-    begun: Option<(Request, usize)>,
+    /// A request whose body has not come, and its length unless it comes in chunks.
+    begun: Option<(Request, Option<usize>)>,
+    /// Whether bodies may be large or chunked.
+    is_large: bool,
     /// The method of the request to be answered next.
     method: String,
     is_last: bool,
 }
 
 impl HttpSession {
+    /// A session that takes bodies of up to 100 MiB, also in chunks.
+    pub fn for_large_bodies() -> Self {
+        Self { is_large: true, ..Self::default() }
+    }
+
+    /// The bytes buffered for requests that are not complete.
+    pub fn buffered_bytes(&self) -> usize {
+        self.input.len() + self.begun.as_ref().map_or(0, |(request, _)| request.body.len())
+    }
+
+    /// Whether no part of a request has arrived.
+    pub fn is_idle(&self) -> bool {
+        self.input.is_empty() && self.begun.is_none()
+    }
+
+    /// Drops all input, and makes the next response the last.
+    pub fn abandon(&mut self) {
+        *self = Self { is_last: true, ..Self::default() };
+    }
+
     /// Buffers input. The buffer stays bounded if the caller feeds only after `Heard::Nothing`.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
@@ -130,13 +169,13 @@ impl HttpSession {
     /// Parses the next request. `has_ended` means that the input has reached EOF.
     pub fn hear(&mut self, has_ended: bool) -> Heard {
         let heard = match self.read() {
-            Ok(Heard::Nothing) if has_ended && (self.begun.is_some() || !self.input.is_empty()) => {
+            Ok(Heard::Nothing) if has_ended && !self.is_idle() => {
                 Err(Response::refusal(400, "the request is not whole"))
             }
             heard => heard,
         };
         heard.unwrap_or_else(|refusal| {
-            *self = Self { is_last: true, ..Self::default() };
+            self.abandon();
             Heard::Wrong(refusal)
         })
     }
@@ -144,17 +183,28 @@ impl HttpSession {
     fn read(&mut self) -> Result<Heard, Response> {
         if self.begun.is_none() {
             let Some(request) = self.read_head()? else { return Ok(Heard::Nothing) };
-            let length = request.body_bytes()?;
-            let waits = self.input.len() < length && request.says("expect", "100-continue");
+            let length = request.body_bytes(self.is_large)?;
+            let waits =
+                self.input.len() < length.unwrap_or(1) && request.says("expect", "100-continue");
             self.begun = Some((request, length));
             if waits {
                 return Ok(Heard::Expectation);
             }
         }
-        let whole = self.begun.take_if(|(_, length)| *length <= self.input.len());
-        Ok(whole.map_or(Heard::Nothing, |(request, length)| {
-            Heard::Request(Request { body: self.input.drain(..length).collect(), ..request })
-        }))
+        let is_whole = match &mut self.begun {
+            Some((request, Some(length))) if *length <= self.input.len() => {
+                let rest = self.input.split_off(*length);
+                request.body = std::mem::replace(&mut self.input, rest);
+                true
+            }
+            Some((request, None)) => {
+                let (used, is_whole) = read_chunks(&self.input, &mut request.body)?;
+                self.input.drain(..used);
+                is_whole
+            }
+            _ => false,
+        };
+        Ok(self.begun.take_if(|_| is_whole).map_or(Heard::Nothing, |it| Heard::Request(it.0)))
     }
 
     fn read_head(&mut self) -> Result<Option<Request>, Response> {
@@ -204,6 +254,34 @@ impl HttpSession {
         let body = if self.method == "HEAD" { &[] } else { body };
         ([head.as_bytes(), body].concat(), self.is_last)
     }
+}
+
+/// Appends the complete chunks of `input` to `body`. Returns the bytes used, and whether the last
+/// chunk was among them. Trailers are refused.
+fn read_chunks(input: &[u8], body: &mut Vec<u8>) -> Result<(usize, bool), Response> {
+    let malformed = || Response::refusal(400, "a chunk is malformed");
+    let mut rest = input;
+    loop {
+        let line = rest.get(..CHUNK_LINE_BYTES_MAX).unwrap_or(rest);
+        if line.first().is_some_and(|first| !first.is_ascii_hexdigit()) {
+            return Err(malformed());
+        }
+        let (start, size) = match httparse::parse_chunk_size(line) {
+            Ok(httparse::Status::Complete(found)) => found,
+            Ok(httparse::Status::Partial) if line.len() < CHUNK_LINE_BYTES_MAX => break,
+            _ => return Err(malformed()),
+        };
+        let size = usize::try_from(size).ok().filter(|it| *it <= LARGE_BODY_BYTES_MAX - body.len());
+        let size = size.ok_or_else(|| Response::refusal(413, TOO_LARGE))?;
+        let Some((chunk, after)) = rest.split_at_checked(start + size + 2) else { break };
+        let data = chunk.strip_suffix(b"\r\n").and_then(|it| it.get(start..));
+        body.extend_from_slice(data.ok_or_else(malformed)?);
+        rest = after;
+        if size == 0 {
+            return Ok((input.len() - rest.len(), true));
+        }
+    }
+    Ok((input.len() - rest.len(), false))
 }
 
 /// The reason phrase. It is optional, but scripts read it for these two codes.

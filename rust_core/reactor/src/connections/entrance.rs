@@ -7,6 +7,7 @@ use phantom_base::{Error, Nanos};
 use phantom_node::session;
 
 use super::greeting::Greeting;
+use super::operators::Operator;
 use super::socket::Socket;
 use super::{Conn, Connections, Ending, Limits, Part, broken_listener};
 use crate::net::{ConnId, Hitch, ListenerId, Net};
@@ -28,6 +29,8 @@ pub enum Kind {
     Readers,
     /// Clients that speak Redis's protocol.
     Resp,
+    /// HTTP clients of the search API.
+    Search,
     /// HTTP clients of the admin API.
     Operators,
     /// Other nodes.
@@ -78,7 +81,7 @@ impl Entrance {
     fn quota(&mut self, kind: Kind) -> &mut Quota {
         match kind {
             Kind::Operators => &mut self.operators,
-            Kind::Clients | Kind::Readers | Kind::Resp => &mut self.clients,
+            Kind::Clients | Kind::Readers | Kind::Resp | Kind::Search => &mut self.clients,
             Kind::Peers => &mut self.peers,
         }
     }
@@ -86,7 +89,7 @@ impl Entrance {
     fn is_full(&self, kind: Kind) -> bool {
         let quota = match kind {
             Kind::Operators => self.operators,
-            Kind::Clients | Kind::Readers | Kind::Resp => self.clients,
+            Kind::Clients | Kind::Readers | Kind::Resp | Kind::Search => self.clients,
             Kind::Peers => self.peers,
         };
         quota.taken >= quota.slots
@@ -155,10 +158,10 @@ impl Entrance {
 
     fn of_clients(&mut self) -> impl Iterator<Item = (ListenerId, &mut ListenerState)> {
         let all = self.states.iter_mut().enumerate();
-        all.filter(|(_, state)| matches!(state.kind, Kind::Clients | Kind::Readers | Kind::Resp))
-            .map(|(at, state)| {
-                (ListenerId(u32::try_from(at).expect("a handful of listeners")), state)
-            })
+        all.filter(|(_, state)| {
+            matches!(state.kind, Kind::Clients | Kind::Readers | Kind::Resp | Kind::Search)
+        })
+        .map(|(at, state)| (ListenerId(u32::try_from(at).expect("a handful of listeners")), state))
     }
 }
 
@@ -248,6 +251,7 @@ impl Connections {
             Kind::Peers => (Part::Greeting(Greeting::new(None)), handshake_ns),
             Kind::Operators => (Part::Operator(Box::default()), handshake_ns),
             Kind::Clients => (Part::Arrived(session::Protocol::Pg), startup_ns),
+            Kind::Search => (Part::Operator(Box::new(Operator::for_search())), startup_ns),
             Kind::Resp => (Part::Resp(Box::default()), startup_ns),
             Kind::Readers => (Part::Arrived(session::Protocol::PgRead), startup_ns),
         };

@@ -23,7 +23,7 @@
 //! security   encryption and authentication policy
 //! client     a client's connection and its session
 //! resp       a Redis client's connection
-//! operators  HTTP connections of the admin listener
+//! operators  HTTP connections of the admin and search listeners
 //! greeting   the handshake between nodes
 //! link       the streams between two nodes
 //! distrust   reports of failed TLS handshakes between nodes
@@ -128,6 +128,7 @@ enum Part {
 impl Part {
     fn is_client(&self) -> bool {
         matches!(self, Self::Arrived(_) | Self::Client(_) | Self::Resp(_) | Self::Refused(_))
+            || matches!(self, Self::Operator(operator) if operator.is_search)
     }
 }
 
@@ -498,6 +499,7 @@ impl Connections {
         self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
             Part::Client(client) => client.serve(socket, hands),
             Part::Resp(client) => client.serve(socket, hands),
+            Part::Operator(operator) => operator.serve(socket, hands),
             Part::Arrived(_) if hands.is_draining => Ok(Fate::Closes(Ending::Drained)),
             _ => Ok(Fate::Stays),
         });
@@ -620,7 +622,8 @@ impl Connections {
                     self.events.push_back(Event::LinkDown(peer, link, why.to_string()));
                 }
             }
-            Part::Arrived(_) | Part::Refused(_) | Part::Operator(_) | Part::Greeting(_) => {}
+            Part::Operator(operator) => self.board.search_bytes -= operator.charged_bytes,
+            Part::Arrived(_) | Part::Refused(_) | Part::Greeting(_) => {}
         }
     }
 

@@ -32,7 +32,9 @@ impl Security {
         match (&self.certificates, kind) {
             (None, _) => Filter::Plain,
             (Some(certificates), Kind::Clients | Kind::Readers) => Filter::detector(certificates),
-            (Some(certificates), Kind::Operators | Kind::Resp) => Filter::http(certificates),
+            (Some(certificates), Kind::Operators | Kind::Resp | Kind::Search) => {
+                Filter::http(certificates)
+            }
             (Some(certificates), Kind::Peers) => Filter::tls(certificates.peer_side()),
         }
     }

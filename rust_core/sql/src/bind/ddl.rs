@@ -27,6 +27,7 @@ impl Binder<'_> {
         refuse_absent_options(create, range)?;
         let schema = self.creation_schema(range)?;
         let on_commit = on_commit(create.oncommit(), &schema)?;
+        let (prefixes, search_mapping) = table_options::of_new_table(&create.options)?;
         let mut table = CreateTable {
             name: (schema, range.relname.clone()),
             columns: Vec::new(),
@@ -39,7 +40,8 @@ impl Binder<'_> {
             foreign_keys: Vec::new(),
             if_not_exists: create.if_not_exists,
             on_commit,
-            prefixes: table_options::prefixes(&create.options)?,
+            prefixes,
+            search_mapping,
             position: parse::position_of(self.text, range.location),
         };
         let mut found = Constraints::default();

@@ -83,6 +83,7 @@ impl Binder<'_> {
         }
         Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
             prefixes: crate::catalog::KeyPrefixes::default(),
+            search_mapping: None,
             name,
             columns: made,
             primary_key: Vec::new(),

@@ -9,6 +9,9 @@ use super::inner;
 use crate::catalog::KeyPrefixes;
 use crate::schema::Action;
 
+/// The names of all options: those of `KeyPrefixes` first.
+const NAMES: [&str; 3] = [KeyPrefixes::NAMES[0], KeyPrefixes::NAMES[1], "phantom.search_mapping"];
+
 /// An option with its full name, if it is in the namespace `phantom`. `pg_dump` quotes the whole name.
 fn own_option(option: &protobuf::Node) -> Option<(String, &DefElem)> {
     let Some(Node::DefElem(option)) = inner(Some(option)) else { return None };
@@ -24,7 +27,7 @@ pub(super) fn is_own(option: &protobuf::Node) -> bool {
     own_option(option).is_some()
 }
 
-/// The position of each option in `KeyPrefixes::NAMES`, and its value if it `has_values`.
+/// The position of each option in `NAMES`, and its value if it `has_values`.
 fn assignments(
     options: &[protobuf::Node],
     has_values: bool,
@@ -32,8 +35,8 @@ fn assignments(
     let invalid = |message: String| Error::new(sqlstate::INVALID_PARAMETER_VALUE, message);
     let mut all: Vec<(usize, Option<String>)> = Vec::new();
     for (name, option) in options.iter().filter_map(own_option) {
-        let Some(at) = KeyPrefixes::NAMES.iter().position(|known| *known == name) else {
-            let hint = format!("The options are {}.", KeyPrefixes::NAMES.join(" and "));
+        let Some(at) = NAMES.iter().position(|known| *known == name) else {
+            let hint = format!("The options are {}.", NAMES.join(", "));
             return Err(invalid(format!("unrecognized parameter \"{name}\"")).with_hint(hint));
         };
         if all.iter().any(|(other, _)| *other == at) {
@@ -56,14 +59,14 @@ fn assignments(
     Ok(all)
 }
 
-/// The prefixes of a new table.
-pub(super) fn prefixes(options: &[protobuf::Node]) -> Result<KeyPrefixes> {
-    let mut values = [None, None];
+/// The prefixes and the search mapping of a new table.
+pub(super) fn of_new_table(options: &[protobuf::Node]) -> Result<(KeyPrefixes, Option<String>)> {
+    let mut values = [None, None, None];
     for (at, value) in assignments(options, true)? {
         values[at] = value;
     }
-    let [key, follow] = values;
-    Ok(KeyPrefixes { key, follow })
+    let [key, follow, mapping] = values;
+    Ok((KeyPrefixes { key, follow }, mapping))
 }
 
 /// The actions of `SET (..)` if it `has_values`, and of `RESET (..)` otherwise.
@@ -72,6 +75,9 @@ pub(super) fn actions(options: &[protobuf::Node], has_values: bool) -> Result<Ve
         let verb = if has_values { "SET" } else { "RESET" };
         return Err(Error::unsupported(format!("ALTER TABLE .. {verb} of storage parameters")));
     }
-    let action = |(at, value): (usize, _)| Action::SetPrefix(KeyPrefixes::NAMES[at], value);
+    let action = |(at, value): (usize, _)| match KeyPrefixes::NAMES.get(at) {
+        Some(name) => Action::SetPrefix(name, value),
+        None => Action::SetSearchMapping(value),
+    };
     Ok(assignments(options, has_values)?.into_iter().map(action).collect())
 }

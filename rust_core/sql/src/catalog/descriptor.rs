@@ -6,6 +6,8 @@
 
 mod prefixes;
 
+use std::sync::Arc;
+
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
@@ -26,6 +28,8 @@ const FORMAT_WITH_FORMULAS: u32 = 3;
 const FORMAT_DISTRIBUTED: u32 = 4;
 /// That of a table with key prefixes.
 const FORMAT_WITH_PREFIXES: u32 = 5;
+/// That of a table with a search mapping.
+const FORMAT_WITH_MAPPING: u32 = 6;
 
 /// What a descriptor says it is of.
 const TABLE: u8 = 0;
@@ -245,6 +249,8 @@ pub struct Table {
     pub distribution: Distribution,
     /// The keys of the Redis protocol that are bound to its rows.
     pub prefixes: KeyPrefixes,
+    /// The option `phantom.search_mapping`: JSON that defines the search index of its rows.
+    pub search_mapping: Option<Arc<str>>,
 }
 
 impl Table {
@@ -304,18 +310,21 @@ impl Table {
             (_, Some(_)) => VIEW,
             _ => TABLE,
         };
-        let says_prefixes = !self.prefixes.is_empty();
+        let says_mapping = self.search_mapping.is_some();
+        let says_prefixes = says_mapping || !self.prefixes.is_empty();
         let says_distribution = says_prefixes || self.distribution != Distribution::Local;
         let says_access = says_distribution || self.access != Access::default();
         let says_view = says_access || self.view.is_some();
         let says_comments = says_view || !self.comments.is_empty();
         let says_all = has_rules || says_comments;
-        let more = [says_comments, says_view, says_access, says_distribution, says_prefixes];
+        let more =
+            [says_comments, says_view, says_access, says_distribution, says_prefixes, says_mapping];
         let fields = match () {
             () if says_all => 16 + more.into_iter().map(u64::from).sum::<u64>(),
             () => 11 + u64::from(self.sequence.is_some()),
         };
         let format = match () {
+            () if says_mapping => FORMAT_WITH_MAPPING,
             () if says_prefixes => FORMAT_WITH_PREFIXES,
             () if says_distribution => FORMAT_DISTRIBUTED,
             () if self.has_formulas() => FORMAT_WITH_FORMULAS,
@@ -361,7 +370,10 @@ impl Table {
         } else if says_distribution {
             out.null()?;
         }
-        if says_prefixes { self.prefixes.write(out) } else { Ok(()) }
+        if says_prefixes {
+            self.prefixes.write(out)?;
+        }
+        self.search_mapping.iter().try_for_each(|mapping| out.str(mapping).map(drop))
     }
 
     /// Whether an index of it is over an expression, or has a condition.
@@ -453,9 +465,9 @@ impl Table {
     fn read(input: &mut Decoder<'_>) -> Result<Result<Self, Error>, DecodeError> {
         let fields = counted(input)?;
         let format = input.u32()?;
-        if format > FORMAT_WITH_PREFIXES {
+        if format > FORMAT_WITH_MAPPING {
             let what = format!(
-                "table descriptor of format {format}; this release reads {FORMAT_WITH_PREFIXES}, it"
+                "table descriptor of format {format}; this release reads {FORMAT_WITH_MAPPING}, it"
             );
             return Ok(Err(Error::unsupported(what)));
         }
@@ -512,12 +524,12 @@ impl Table {
         Ok(Ok(table))
     }
 
-    /// Reads the distribution and the prefixes, if the format has them; returns the number of fields.
+    /// Reads the distribution and the options, if the format has them; returns the number of fields.
     fn read_placement(&mut self, input: &mut Decoder<'_>, format: u32) -> Result<u64, DecodeError> {
         if format < FORMAT_DISTRIBUTED {
             return Ok(0);
         }
-        if format == FORMAT_WITH_PREFIXES && input.datatype()? == Type::Null {
+        if format >= FORMAT_WITH_PREFIXES && input.datatype()? == Type::Null {
             input.null()?;
         } else {
             self.distribution = Distribution::read(input, self)?;
@@ -526,7 +538,11 @@ impl Table {
             return Ok(1);
         }
         self.prefixes = KeyPrefixes::read(input)?;
-        Ok(2)
+        if format == FORMAT_WITH_PREFIXES {
+            return Ok(2);
+        }
+        self.search_mapping = Some(input.str()?.into());
+        Ok(3)
     }
 }
 

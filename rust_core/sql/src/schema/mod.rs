@@ -204,6 +204,8 @@ pub struct CreateTable {
     pub on_commit: OnCommit,
     /// The key prefixes among its options.
     pub prefixes: KeyPrefixes,
+    /// Its option `phantom.search_mapping`.
+    pub search_mapping: Option<String>,
     /// Where its name stands in the text, for errors; 0 is not told.
     pub position: u32,
 }
@@ -321,6 +323,8 @@ pub enum Action {
     SetOwner(String),
     /// SET or RESET of a key prefix: the option's name, and its new value.
     SetPrefix(&'static str, Option<String>),
+    /// SET or RESET of `phantom.search_mapping`.
+    SetSearchMapping(Option<String>),
     /// RENAME COLUMN: its name, and the new one.
     RenameColumn(String, String),
     /// ADD COLUMN.

@@ -135,7 +135,7 @@ impl CreateView {
 impl CreateTable {
     fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
         let (schema, name) = &self.name;
-        out.array(11)?.str("create_table")?.str(schema)?.str(name)?;
+        out.array(12)?.str("create_table")?.str(schema)?.str(name)?;
         out.array(self.columns.len() as u64)?;
         for column in &self.columns {
             column.write(out)?;
@@ -162,7 +162,8 @@ impl CreateTable {
         out.array(self.checks.len() as u64)?;
         self.checks.iter().try_for_each(|check| check.write(out))?;
         out.bool(self.if_not_exists)?;
-        self.prefixes.write(out)
+        self.prefixes.write(out)?;
+        out.encode(&self.search_mapping).map(drop)
     }
 }
 
@@ -277,6 +278,7 @@ impl Action {
                 out.str(collation.name())?.bool(*keeps_rows)?;
             }
             Self::SetPrefix(name, value) => drop(out.encode(("set_prefix", name, value))?),
+            Self::SetSearchMapping(text) => drop(out.encode(("set_search_mapping", text))?),
             Self::MoveRows(old) => drop(out.array(2)?.str("move_rows")?.str(old)?),
             Self::AddIndex(index) => {
                 out.array(2)?.str("add_index")?;

@@ -259,7 +259,8 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let statistics = catalog.statistics(table);
         let count = statistics.and_then(|statistics| statistics.rows).map(|rows| rows as f32);
         let options = table.prefixes.options().map(|(name, value)| format!("{name}={value}"));
-        let options: Vec<String> = options.collect();
+        let mapping = table.search_mapping.iter().map(|it| format!("phantom.search_mapping={it}"));
+        let options: Vec<String> = options.chain(mapping).collect();
         rows.add(&[
             ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
             ("oid", table.oid.into()),

@@ -35,7 +35,7 @@ use crate::catalog::group_of_set;
 use crate::leader::work::{Call, Query, RowPut, Work};
 use crate::replication::refuse_unnamed;
 use crate::span::Request;
-use crate::{CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SHARDS};
+use crate::{CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SEARCH, SHARDS};
 
 /// The state of a running schema change, or of the commit of a transaction that made some.
 #[derive(Default)]
@@ -307,7 +307,13 @@ fn needs(objects: &OwnObjects) -> u64 {
             let of_types = if table.columns.iter().any(|it| is_lsn(it.ty)) { LSNS } else { 0 };
             let of_shards = if table.distribution == Distribution::Local { 0 } else { SHARDS };
             let of_keys = if table.prefixes.is_empty() { 0 } else { CACHE };
-            of_keys | of_shards | of_types | of_indexes | if is_plain { 0 } else { CONSTRAINTS }
+            let of_search = if table.search_mapping.is_some() { SEARCH } else { 0 };
+            of_search
+                | of_keys
+                | of_shards
+                | of_types
+                | of_indexes
+                | if is_plain { 0 } else { CONSTRAINTS }
         }
         // A column of an enum type implies that the type exists, so tables need no such check.
         Object::Enumeration(_) => ENUMERATIONS,

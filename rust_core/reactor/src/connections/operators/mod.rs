@@ -1,11 +1,12 @@
-//! HTTP connections to the admin listener, from load balancers, scrapers and operators.
+//! HTTP connections: to the admin listener, and to the search listener.
 //!
 //! - Health checks are answered in the turn that reads them. Any other request becomes an event,
 //!   and waits for the control plane's `Respond` command.
 //! - Requests are served one at a time. Nothing is read while a response is pending or unsent,
 //!   which throttles a client that does not read.
-//! - Every state has a deadline, because connections are limited. At the limit, the oldest one is
-//!   closed at once.
+//! - Every state has a deadline, because connections are limited. At the limit, the oldest admin
+//!   connection is closed at once.
+//! - Search connections count as clients, take large bodies, and have no health checks.
 
 use std::io;
 use std::sync::Arc;
@@ -25,7 +26,14 @@ const READ_BYTES: usize = 4 << 10;
 /// How long a later request may take, or an answer: a scraper comes back within a minute.
 const IDLE_NS: Nanos = 75_000_000_000;
 
-/// The state that health checks use in addition to the core's.
+/// How long a search client may take over a request or a response, or stay idle.
+const SEARCH_IDLE_NS: Nanos = 600_000_000_000;
+/// The request bodies of all search connections together, from arrival to response, in bytes.
+const SEARCH_BYTES_MAX: usize = 256 << 20;
+/// A search request of up to this many bytes is accepted even beyond that limit.
+const SMALL_BYTES: usize = 64 << 10;
+
+/// The state that HTTP connections share, mostly for health checks.
 #[derive(Debug, Default)]
 pub struct Board {
     /// The control plane's latest description of the node.
@@ -34,6 +42,8 @@ pub struct Board {
     pub described_at: Nanos,
     /// How many health checks have told a load balancer to send clients here.
     pub invitations: u64,
+    /// The sum of `Operator::charged_bytes`.
+    pub search_bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,15 +62,24 @@ enum Phase {
     Lingering,
 }
 
-/// An HTTP connection to the admin listener.
+/// An HTTP connection.
 #[derive(Debug, Default)]
 pub struct Operator {
     session: HttpSession,
     phase: Phase,
     has_ended: bool,
+    /// Whether it came to the search listener.
+    pub is_search: bool,
+    /// The bytes of search requests that it buffers, or that the control plane holds for it.
+    pub charged_bytes: usize,
 }
 
 impl Operator {
+    /// A connection to the search listener.
+    pub fn for_search() -> Self {
+        Self { session: HttpSession::for_large_bodies(), is_search: true, ..Self::default() }
+    }
+
     /// Whether the connection can accept more input now.
     pub fn wants_bytes(&self) -> bool {
         matches!(self.phase, Phase::Reading | Phase::Lingering)
@@ -76,13 +95,29 @@ impl Operator {
         if !self.wants_bytes() {
             return Ok(Fate::Stays);
         }
-        let into = hands.buffer.get_mut(..READ_BYTES).expect("that of clients is larger");
+        let size = if self.is_search { hands.buffer.len() } else { READ_BYTES };
+        let into = hands.buffer.get_mut(..size).expect("that of clients is larger");
         let Some(count) = socket.recv(hands.net, into)? else { return Ok(Fate::Stays) };
         self.has_ended |= count == 0;
         if self.phase == Phase::Reading {
             self.session.feed(into.get(..count).unwrap_or_default());
         }
+        if self.is_search {
+            self.charge(hands.board);
+            if hands.board.search_bytes > SEARCH_BYTES_MAX && self.charged_bytes > SMALL_BYTES {
+                self.session.abandon();
+                self.charge(hands.board);
+                let why = "too many large requests are in progress; try again later";
+                self.respond(socket, &Response::refusal(429, why));
+            }
+        }
         self.serve(socket, hands)
+    }
+
+    fn charge(&mut self, board: &mut Board) {
+        board.search_bytes -= self.charged_bytes;
+        self.charged_bytes = self.session.buffered_bytes();
+        board.search_bytes += self.charged_bytes;
     }
 
     /// Queues the control plane's response; ignored if no request is pending.
@@ -95,6 +130,10 @@ impl Operator {
     /// Sends queued output, and processes buffered requests.
     pub fn serve(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
         let mut budget = WRITE_BYTES_A_TURN;
+        if self.is_search && self.phase == Phase::Answered {
+            self.charge(hands.board);
+            socket.deadline = Some(hands.now + SEARCH_IDLE_NS);
+        }
         loop {
             socket.flush(hands.net, &mut budget)?;
             match self.phase {
@@ -106,9 +145,17 @@ impl Operator {
                 }
                 Phase::Reading => match self.session.hear(self.has_ended) {
                     Heard::Nothing if self.has_ended => return Ok(Fate::Closes(Ending::Answered)),
+                    Heard::Nothing
+                        if self.is_search && hands.is_draining && self.session.is_idle() =>
+                    {
+                        return Ok(Fate::Closes(Ending::Drained));
+                    }
                     Heard::Nothing => return Ok(Fate::Stays),
                     Heard::Expectation => socket.push(CONTINUE.to_vec()),
                     Heard::Wrong(refusal) => self.respond(socket, &refusal),
+                    Heard::Request(request) if self.is_search => {
+                        self.take_search(request, socket, hands)
+                    }
                     Heard::Request(request) => self.take(request, socket, hands),
                 },
                 Phase::Lingering if self.has_ended => return Ok(Fate::Closes(Ending::Answered)),
@@ -132,6 +179,18 @@ impl Operator {
                 (socket.id, socket.address.clone(), hands.security.admission(socket));
             hands.events.push_back(Event::Http { conn, from, admission, request });
         }
+    }
+
+    fn take_search(&mut self, request: Request, socket: &mut Socket, hands: &mut Hands<'_>) {
+        socket.deadline = Some(hands.now + SEARCH_IDLE_NS);
+        if hands.is_starting {
+            self.charge(hands.board);
+            return self.respond(socket, &Response::refusal(503, "this node is starting"));
+        }
+        self.phase = Phase::Asked;
+        let (conn, from, admission) =
+            (socket.id, socket.address.clone(), hands.security.admission(socket));
+        hands.events.push_back(Event::Search { conn, from, admission, request });
     }
 
     fn respond(&mut self, socket: &mut Socket, response: &Response) {

@@ -91,6 +91,11 @@ impl Sharding {
         self.set_of_bits(high_bits(key::hash(value)))
     }
 
+    /// The set that holds rows with this text in the distribution column.
+    pub fn set_of_text(&self, text: &str) -> u32 {
+        self.set_of_value(&Datum::text(text))
+    }
+
     /// The hash bits that a shard holds, as a range within `0..65_536`.
     pub fn bits_of_shard(&self, shard: u32) -> Range<u32> {
         let first = |shard: u32| (shard << 16).div_ceil(self.count);
