@@ -210,7 +210,13 @@ class Reactor:
         """List the distributed and reference tables of all databases."""
 
     def add_group(self, group: int) -> None:
-        """Add this node's replica of the next shard group; any other group is ignored."""
+        """Found this node's replica of a shard group whose voters are the cluster's founders."""
+
+    def replica(self, token: int, command: bytes) -> None:
+        """Change members, make or drop a replica, or move a snapshot; `command` is CBOR."""
+
+    def bulk(self, peer: int, message: bytes) -> None:
+        """Send a peer's control plane a large message, on the bulk stream."""
 
     def campaign(self, groups: list[int]) -> None:
         """Begin elections."""

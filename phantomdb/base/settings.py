@@ -14,6 +14,9 @@ from phantomdb.base.world import Address
 MEMORY_BYTES_MIN = 16 << 20
 #: The default of `--memory`.
 MEMORY_BYTES_DEFAULT = 256 << 20
+#: The default of `--log-retention`, and its minimum: two segments of the log.
+LOG_BYTES_DEFAULT = 1 << 30
+LOG_BYTES_MIN = 8 << 20
 #: Enough for more than one statement to make progress.
 SQL_MEMORY_BYTES_MIN = 16 << 20
 #: By default statements get this fraction (one in N) of the machine's memory, which leaves enough
@@ -157,6 +160,8 @@ class NodeSettings:
     distrusts_loopback: bool = False
     #: Statements that take at least this long are logged; 0 turns this off.
     slow_statement_ms: int = SLOW_STATEMENT_MS_DEFAULT
+    #: How much of the log is kept for absent members.
+    log_bytes: int = LOG_BYTES_DEFAULT
     network: Network = Network.LAN
     limits: Limits = field(default_factory=Limits)
     #: The other entries of `--join`.

@@ -10,6 +10,7 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.settings import (
     LABELS_MAX,
+    LOG_BYTES_MIN,
     MEMORY_BYTES_DEFAULT,
     MEMORY_BYTES_MIN,
     SLOW_STATEMENT_MS_DEFAULT,
@@ -224,6 +225,13 @@ def _join_entry(text: str) -> Address | Source:
     ),
 )
 @click.option(
+    "--log-retention",
+    type=_Bytes(LOG_BYTES_MIN),
+    default="1GiB",
+    show_default=True,
+    help="How much log to keep for absent members; at least 8MiB. Beyond it they get snapshots.",
+)
+@click.option(
     "--slow-statement-ms",
     type=click.IntRange(0, _SLOW_STATEMENT_MS_MAX),
     default=SLOW_STATEMENT_MS_DEFAULT,
@@ -373,6 +381,7 @@ def start(
     name: str | None,
     memory: int,
     sql_memory: int | None,
+    log_retention: int,
     slow_statement_ms: int,
     join: tuple[Address | Source, ...],
     replace: bool,
@@ -437,6 +446,7 @@ def start(
         is_insecure=is_insecure,
         distrusts_loopback=distrusts_loopback,
         slow_statement_ms=slow_statement_ms,
+        log_bytes=log_retention,
         network=Network(network),
     )
     cores, descriptors = RealWorld.cores(), RealWorld.descriptors()

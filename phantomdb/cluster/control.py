@@ -11,11 +11,13 @@ from phantomdb.cluster.availability.switchover import Switcher
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.reports import Reports
+from phantomdb.consensus.snapshots import Snapshots
 from phantomdb.core.events import ControlReceived
 from phantomdb.wire import messages
 from phantomdb.wire.cache import CacheAnswer, CacheRequest
 from phantomdb.wire.membership import NodeListUpdate
 from phantomdb.wire.messages import DiskReport, GroupReport, HandOver, MalformedMessage, NodeReport
+from phantomdb.wire.snapshots import SnapshotMessage
 
 logger = logging.getLogger(__name__)
 
@@ -30,7 +32,10 @@ class Control:
         roster: Roster,
         switcher: Switcher,
         membership: Membership,
+        *,
+        snapshots: Snapshots,
     ) -> None:
+        self._snapshots = snapshots
         self._membership = membership
         self._roster = roster
         self._switcher = switcher
@@ -61,5 +66,7 @@ class Control:
                 self._membership.on_update(update)
             case CacheRequest() | CacheAnswer() as for_cache:
                 self.on_cache_message(peer, for_cache)
+            case other if isinstance(other, SnapshotMessage):
+                self._snapshots.on_message(peer, other)
             case _:
                 pass  # Formation and handshake messages belong on a new connection.

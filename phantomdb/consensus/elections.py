@@ -5,7 +5,7 @@ one node goes first, and `ElectionController` carries the plan out. The core che
 again, so a needless one costs time but never safety.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 import trio
@@ -52,7 +52,7 @@ def succession(group: int, voters: Sequence[int]) -> list[int]:
 def plan(
     due: Sequence[int],
     node: int,
-    voters: Sequence[int],
+    voters: Sequence[int] | Mapping[int, Sequence[int]],
     jitter: Callable[[], float],
     *,
     is_fit: bool = True,
@@ -60,15 +60,17 @@ def plan(
 ) -> list[Wave]:
     """Return the campaign waves for the groups that are due, the system group first.
 
-    Nodes go in the order of `succession`, but an unfit node goes last.
+    Nodes go in the order of `succession`, but an unfit node goes last. `voters` are those of all
+    groups, or of each. Groups in which this node has no vote are left out.
     `jitter` returns a number in [0, 1).
     """
     first_s = 0.0 if is_fit else UNFIT_DELAY_SUPPORTS * network.support_s
     beat_s = network.heartbeat_s
     ranked: dict[int, list[int]] = {}
     for group in sorted(set(due)):
-        rank = succession(group, voters).index(node)
-        ranked.setdefault(rank, []).append(group)
+        of_group = voters.get(group, ()) if isinstance(voters, Mapping) else voters
+        if node in of_group:
+            ranked.setdefault(succession(group, of_group).index(node), []).append(group)
     waves = []
     for rank, groups in sorted(ranked.items()):
         for at in range(0, len(groups), WAVE_GROUPS):
@@ -85,12 +87,13 @@ class ElectionController:
         self,
         world: World,
         node: int,
-        voters: Sequence[int],
+        voters: Callable[[], Mapping[int, Sequence[int]]],
         campaign: Callable[[list[int]], object],
         is_fit: Callable[[], bool] = lambda: True,
         *,
         network: Network = Network.LAN,
     ) -> None:
+        """`voters` returns the voters of each local group."""
         #: The timing profile in effect: the slowest of any member.
         self.network = network
         self._world = world
@@ -113,7 +116,7 @@ class ElectionController:
             async for groups in self._receive:
                 draw, is_fit = self._world.random.random, self._is_fit()
                 waves = plan(
-                    groups, self._node, self._voters, draw, is_fit=is_fit, network=self.network
+                    groups, self._node, self._voters(), draw, is_fit=is_fit, network=self.network
                 )
                 for wave in waves:
                     nursery.start_soon(self._ride, wave)

@@ -4,6 +4,7 @@ Data crosses it in batches (bytes, ints and lists of them), never row by row. Er
 are raised as `PhantomError`.
 """
 
+from phantomdb.core.members import Members, Step
 from phantomdb.core.node import Node, claim
 from phantomdb.core.reactor import FEATURES, HandshakeFailed, NobodyAnswers, Reactor, Stream
 from phantomdb.core.security import BadCertificates, Certified, Files, Security
@@ -17,10 +18,12 @@ __all__ = [
     "GroupStatus",
     "HandshakeFailed",
     "MemberStatus",
+    "Members",
     "NobodyAnswers",
     "Node",
     "Reactor",
     "Security",
+    "Step",
     "Stream",
     "claim",
 ]

@@ -13,6 +13,7 @@ from typing import Any
 import cbor2
 
 from phantomdb.base.settings import Network
+from phantomdb.core.members import Members
 from phantomdb.core.resp.events import DECODERS, RespEvent
 from phantomdb.core.session_events import SessionEvent, decode_session_event
 
@@ -39,6 +40,14 @@ class LostLeadership:
     group: int
     term: int
     why: str
+
+
+@dataclass(frozen=True, slots=True)
+class MembersChanged:
+    """The local replica of a group has applied a new member list, which is thus committed."""
+
+    group: int
+    members: Members
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,6 +316,7 @@ Event = (
     ElectionDue
     | BecameLeader
     | LostLeadership
+    | MembersChanged
     | MemberTooFarBehind
     | DiskChanged
     | ClockChanged
@@ -384,6 +394,8 @@ def _of_core(encoded: bytes) -> Event:
             return BecameLeader(*fields)
         case "lost_leadership":
             return LostLeadership(*fields)
+        case "members_changed":
+            return MembersChanged(fields[0], Members.from_wire(fields[1]))
         case "member_too_far_behind":
             return MemberTooFarBehind(*fields)
         case "disk_room":

@@ -15,16 +15,20 @@ import cbor2
 
 from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.base.errors import NotFormed, PhantomError, Refused, Remark
-from phantomdb.base.settings import Network
+from phantomdb.base.settings import LOG_BYTES_DEFAULT, Network
 from phantomdb.base.world import World
 from phantomdb.core.answers import answers
 from phantomdb.core.distributions import Distributions
+from phantomdb.core.members import Members, Step
 from phantomdb.core.reactor import Reactor
 from phantomdb.core.resp import Resp
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.core.security import KnownRole
 from phantomdb.core.sql import SqlSession
 from phantomdb.core.status import GroupStatus, LockWait, decode_status
+
+#: Every node has the groups up to this number.
+_EVERYWHERE = 2
 
 
 def claim(directory: str, fresh: bytes) -> bytes:
@@ -114,12 +118,13 @@ class Node:
         sessions_max: int,
         network: Network,
         slow_statement_ms: int = 0,
+        log_bytes: int = LOG_BYTES_DEFAULT,
     ) -> "Node":
         """Open a formed directory, replay its log, and attach the core to the reactor.
 
         `memory_bytes` is the storage engine's budget, and `sql_memory_bytes` is shared by all
         statements. A statement that takes `slow_statement_ms` or longer is reported as an event; 0
-        turns that off.
+        turns that off. The log is kept for absent members up to `log_bytes`.
 
         Raises `NotFormed`, `InUse` or `Corrupted`.
         """
@@ -133,6 +138,7 @@ class Node:
                     sql_memory_bytes,
                     slow_statement_ms,
                     str(network),
+                    log_bytes,
                 ]
             )
             try:
@@ -189,8 +195,43 @@ class Node:
     # Groups.
 
     def add_group(self, group: int) -> None:
-        """Add this node's replica of the next shard group. Any other group is ignored."""
+        """Like `found_group` with the cluster's founders, but without waiting for the result."""
         self._core.add_group(group)
+
+    async def found_group(self, group: int, founders: Sequence[int]) -> bool:
+        """Make this node's replica of a new group, as one of the nodes that found it."""
+        return await self.add_replica(group, Members.founding(founders))
+
+    async def add_replica(self, group: int, members: Members) -> bool:
+        """Make an empty replica for a committed list that names this node.
+
+        Returns false if the node has or had that replica. An older one is dropped first, and
+        `Refused` is raised until it is purged.
+        """
+        return bool(await self._replica("add_replica", group, members.to_wire()))
+
+    async def drop_replica(self, group: int, members: Members) -> bool:
+        """Drop the local replica if a committed list proves its removal; return whether it did."""
+        return bool(await self._replica("drop_replica", group, members.to_wire()))
+
+    async def follow_members(self, group: int, members: Members) -> bool:
+        """Make or drop the local replica to match a committed list; return whether it did."""
+        if members.replica_of(self.id):
+            return await self.add_replica(group, members)
+        return group > _EVERYWHERE and await self.drop_replica(group, members)
+
+    async def change_members(self, group: int, expected_index: int, step: Step, node: int) -> int:
+        """Change the list at `expected_index` by one step, and return the new list's index.
+
+        The new list is in this leader's log, and not yet committed. Raises `Refused`, and changes
+        nothing, unless this node leads the group and the step is safe now.
+        """
+        index = await self._replica("change_members", group, expected_index, str(step), node)
+        return cast("int", index)
+
+    async def _replica(self, *command: object) -> object:
+        encoded = cbor2.dumps(command)
+        return await self._reactor.ask(lambda token: self._core.replica(token, encoded))
 
     def campaign(self, groups: Sequence[int]) -> None:
         """Start elections in these groups, skipping any where this node cannot campaign."""
@@ -204,7 +245,35 @@ class Node:
         """
         return bool(await self._reactor.ask(lambda token: self._core.leave(token, group, heir)))
 
+    # Snapshots. Each of these raises `Refused` if it is not possible now.
+
+    async def prepare_install(self, group: int) -> tuple[int, int, int, int]:
+        """Empty a replica that is too far behind, and return its request for `open_snapshot`."""
+        replica, term, index, its_term = cast("Any", await self._replica("prepare_install", group))
+        return replica, term, index, its_term
+
+    async def open_snapshot(self, group: int, request: tuple[int, int, int, int]) -> int:
+        """Pin the local replica's state for another replica, and return the snapshot's name."""
+        return cast("int", await self._replica("open_snapshot", group, request))
+
+    async def read_snapshot(self, name: int) -> tuple[bytes, bool]:
+        """Return the next chunk of a snapshot, and whether it is the last."""
+        chunk, is_last = cast("Any", await self._replica("read_snapshot", name))
+        return chunk, is_last
+
+    def close_snapshot(self, name: int) -> None:
+        """Abandon a snapshot before its last chunk."""
+        self._core.replica(0, cbor2.dumps(["close_snapshot", name]))
+
+    async def install_chunk(self, group: int, chunk: bytes) -> bool:
+        """Write the next chunk into an emptied replica; return whether the snapshot is whole."""
+        return bool(await self._replica("install_chunk", group, chunk))
+
     # Other nodes.
+
+    def send_bulk(self, peer: int, message: bytes) -> None:
+        """Like `send_control`, for a large message that must not delay Raft's."""
+        self._core.bulk(peer, message)
 
     def set_peers(self, peers: bytes) -> None:
         """Store a newer list of nodes (`NodeList.for_core`), and cut links to nodes it lacks."""

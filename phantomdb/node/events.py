@@ -15,6 +15,7 @@ from phantomdb.cluster.greetings import Greetings
 from phantomdb.cluster.links import Links
 from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.consensus.elections import ElectionController
+from phantomdb.consensus.snapshots import Snapshots
 from phantomdb.core.events import (
     AcceptFailed,
     BecameLeader,
@@ -35,6 +36,7 @@ from phantomdb.core.events import (
     LinkUp,
     LongLockWait,
     LostLeadership,
+    MembersChanged,
     MemberTooFarBehind,
     NetworkChanged,
     SessionWants,
@@ -101,6 +103,7 @@ class Events:
         elections: ElectionController,
         control: Control,
         *,
+        snapshots: Snapshots,
         orphaned_schemas: OrphanedSchemas,
         disks: Disks,
         disk_log: DiskLog,
@@ -113,6 +116,7 @@ class Events:
         self._on_resp = on_resp
         self._shard_groups = shard_groups
         self._transactions = transactions
+        self._snapshots = snapshots
         self._roster = roster
         self._event_history = event_history
         self._listeners = listeners
@@ -176,5 +180,8 @@ class Events:
                 logger.info("lost_leadership %s", [group, term, why])
             case MemberTooFarBehind(group, node, first):
                 logger.info("member_too_far_behind %s", [group, node, first])
+                self._snapshots.look()
+            case MembersChanged(group, members):
+                logger.info("members_changed %s", [group, members.voters, members.learners])
             case _:
                 self._listeners.take(event)

@@ -192,6 +192,7 @@ class Launcher:
             cores=self._cores,
             sessions_max=self._slots.sessions(settings.limits),
             slow_statement_ms=settings.slow_statement_ms,
+            log_bytes=settings.log_bytes,
             network=settings.network,
         )
         on_listener_event = reactor.on_event

@@ -22,6 +22,7 @@ from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.cluster.reports import Reports
 from phantomdb.consensus.elections import ElectionController
+from phantomdb.consensus.snapshots import Snapshots
 from phantomdb.core import Node, Reactor
 from phantomdb.node.arrival import Arrival
 from phantomdb.node.events import Events, ListenerEvents
@@ -82,6 +83,7 @@ class Parts:
             node, lambda: self.links.connected, self.membership.is_removed
         )
         self._transactions = TransactionService(node)
+        self._snapshots = Snapshots(node, lambda: self.links.connected)
         first = NodeReport(
             "starting",
             software,
@@ -101,7 +103,7 @@ class Parts:
         self._elections = ElectionController(
             world,
             node.id,
-            sorted(node.members),
+            lambda: {group.id: group.voters for group in node.status()},
             node.campaign,
             lambda: disks.is_fit() and not (stopping.begun.is_set() or roster.own.shuns_leading),
             network=settings.network,
@@ -127,7 +129,14 @@ class Parts:
 
     def events(self, listeners: ListenerEvents, nursery: trio.Nursery) -> Events:
         """Return what hands each event to one of them."""
-        control = Control(self._reports, self._disks, self.roster, self.switcher, self.membership)
+        control = Control(
+            self._reports,
+            self._disks,
+            self.roster,
+            self.switcher,
+            self.membership,
+            snapshots=self._snapshots,
+        )
         if self._cache is not None:
             control.on_cache_message = self._cache.peers.on_message
         return Events(
@@ -136,6 +145,7 @@ class Parts:
             Decisions(self.node, nursery, self._shard_groups.place),
             self._elections,
             control,
+            snapshots=self._snapshots,
             orphaned_schemas=self._orphaned_schemas,
             disks=self._disks,
             disk_log=self._disk_log,
@@ -149,6 +159,7 @@ class Parts:
     async def start(self, nursery: trio.Nursery) -> None:
         """Start them all; returns once statements can be answered, with the cluster's settings."""
         nursery.start_soon(self._elections.run)
+        nursery.start_soon(self._snapshots.run)
         nursery.start_soon(self._transactions.run)
         nursery.start_soon(self.links.run)
         house = Housekeeper(self.membership, self._orphaned_schemas)

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import cbor2
 import pytest
@@ -19,6 +19,7 @@ from upgrade.control_messages import MESSAGES
 
 from phantomdb.client.processes import NodeProcess
 from phantomdb.wire import cache, membership, messages
+from phantomdb.wire.snapshots import SnapshotMessage
 
 HERE = Path(__file__).parent
 RELEASES = sorted(path for path in HERE.iterdir() if (path / "control.bin").exists())
@@ -29,6 +30,7 @@ Row = tuple[Any, ...]
 NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver}
 NEWER |= {membership.Join, membership.Welcome, membership.NodeListUpdate, membership.Beacon}
 NEWER |= {cache.CacheRequest, cache.CacheAnswer}
+NEWER |= set(get_args(SnapshotMessage))
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7
 #: Infinite dates are more than Python's own can say: the last two columns are read as text too.

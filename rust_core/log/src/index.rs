@@ -55,9 +55,14 @@ impl StreamState {
         self.floor + self.entries.len() as u64
     }
 
-    fn check_append(&self, first: u64, entries: &[Entry<'_>]) -> Result<(), Misfit> {
-        if entries.is_empty() {
-            return Err(Misfit("an append without entries"));
+    fn check_append(
+        &self,
+        first: u64,
+        entries: &[Entry<'_>],
+        is_replay: bool,
+    ) -> Result<(), Misfit> {
+        if entries.is_empty() && !is_replay && first > self.last() {
+            return Err(Misfit("an append without entries truncates nothing"));
         }
         if first <= self.floor {
             return Err(Misfit("entries are appended at or below those released"));
@@ -136,8 +141,8 @@ impl Index {
     pub fn check(&self, record: &Record<'_>) -> Result<(), Misfit> {
         match record {
             Record::Append { stream, first, entries } => match self.streams.get(stream) {
-                Some(state) => state.check_append(*first, entries),
-                None => StreamState::default().check_append(*first, entries),
+                Some(state) => state.check_append(*first, entries, false),
+                None => StreamState::default().check_append(*first, entries, false),
             },
             _ => Ok(()),
         }
@@ -202,7 +207,7 @@ impl Index {
             gone = std::mem::take(&mut state.entries);
             state.floor = first - 1;
         }
-        state.check_append(first, entries)?;
+        state.check_append(first, entries, replay)?;
         let cut = state.entries.split_off((first - state.floor - 1) as usize);
         for entry in gone.iter().chain(&cut) {
             self.let_entry_go(entry, end);

@@ -70,7 +70,7 @@ pub enum Record<'a> {
         stream: Stream,
         /// The index of the first entry.
         first: u64,
-        /// The entries; at least one.
+        /// The entries. Without any, the record only truncates, and `first` must be held.
         entries: &'a [Entry<'a>],
     },
     /// The latest value of a stream's slot (term and vote, configuration).

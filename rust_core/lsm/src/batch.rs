@@ -101,6 +101,11 @@ impl Batch {
         self.bytes.get(self.start..).expect("it was begun there")
     }
 
+    /// The size of the buffer in bytes, with the `head` given to `behind`.
+    pub fn buffer_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// The number of operations.
     pub fn count(&self) -> u32 {
         self.count
@@ -139,6 +144,21 @@ impl Batch {
         self.count += 1;
         self
     }
+}
+
+/// The size of the whole operations at the front of `packed`, which may end inside one. Counting
+/// stops once `enough` bytes are reached.
+pub fn whole_ops_bytes(packed: &[u8], enough: usize) -> Result<usize> {
+    let mut ops = Ops::new(packed);
+    let mut bytes = 0;
+    while bytes < enough && ops.read().is_ok() {
+        bytes = ops.0.position();
+    }
+    let limit = OP_HEADER_BYTES + KEY_BYTES_MAX + VALUE_BYTES_MAX;
+    if bytes == 0 && packed.len() > limit {
+        return Err(Error::TooLarge { what: "an operation", bytes: packed.len(), limit });
+    }
+    Ok(bytes)
 }
 
 /// An iterator over packed operations. It validates them, since the bytes may be malformed.

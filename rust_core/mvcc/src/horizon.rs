@@ -17,6 +17,9 @@
 //! timestamp at or above its vote. Collection stays below the votes, and such a replica is not read
 //! without its leader.
 //!
+//! A replica that was installed from a snapshot lacks what its sender had collected, so it is not
+//! read below its *floor*.
+//!
 //! The status of large transactions' writes (`intents`) is tracked here too. A read starts with the
 //! list of intents that it must skip, and collection keeps the versions beneath those.
 
@@ -42,6 +45,8 @@ struct State {
     applied: Map<GroupId, Timestamp>,
     /// The vote timestamps of the prepared parts in local storage.
     prepared: Set<(GroupId, Timestamp)>,
+    /// The floors above the minimum; the maximum for a replica that is being purged or installed.
+    floors: Map<GroupId, Timestamp>,
 }
 
 impl State {
@@ -51,6 +56,10 @@ impl State {
             Some((last, _)) if *last >= at => self.running.binary_search_by_key(&at, |(at, _)| *at),
             _ => Err(self.running.len()),
         }
+    }
+
+    fn floor(&self, group: GroupId) -> Timestamp {
+        self.floors.get(&group).copied().unwrap_or_default()
     }
 
     /// The oldest timestamp that a running or future read of a group can use.
@@ -78,7 +87,7 @@ pub struct Horizon(Mutex<State>);
 
 impl Horizon {
     /// Registers a read at `at` by a transaction with the sorted intents `own`. Returns `None` if
-    /// `at` is below the horizon, where versions may have been collected.
+    /// `at` is below the horizon or the group's floor, where versions may have been collected.
     pub fn read(
         self: &Arc<Self>,
         group: GroupId,
@@ -86,7 +95,7 @@ impl Horizon {
         own: &Arc<[u64]>,
     ) -> Option<Reading> {
         let mut state = self.0.lock();
-        if at < state.horizon {
+        if at < state.horizon.max(state.floor(group)) {
             return None;
         }
         match state.place(at) {
@@ -138,9 +147,32 @@ impl Horizon {
         Reading { horizon: Arc::clone(self), at, behind: Some(group), sight }
     }
 
-    /// The newest applied version of a group; `None` if unknown.
+    /// The newest applied version of a group; `None` if unknown, or if the group cannot be read there.
     pub fn newest_applied(&self, group: GroupId) -> Option<Timestamp> {
-        self.0.lock().applied.get(&group).copied()
+        let state = self.0.lock();
+        state.applied.get(&group).copied().filter(|newest| *newest >= state.floor(group))
+    }
+
+    /// The oldest timestamp at which a group may be read, whatever the horizon.
+    pub fn floor(&self, group: GroupId) -> Timestamp {
+        self.0.lock().floor(group)
+    }
+
+    /// Refuses reads of a group below `floor` from now on.
+    pub fn set_floor(&self, group: GroupId, floor: Timestamp) {
+        let floors = &mut self.0.lock().floors;
+        if floor > Timestamp::MIN {
+            floors.insert(group, floor);
+        } else {
+            floors.remove(&group);
+        }
+    }
+
+    /// Forgets the newest version and the intents of a replica that is being purged.
+    pub fn forget(&self, group: GroupId) {
+        let mut state = self.0.lock();
+        state.applied.remove(&group);
+        state.records.remove(&group);
     }
 
     /// The visibility for reading a group's newest versions as a transaction with the intents

@@ -2,7 +2,7 @@
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Nanos, NodeId, sqlstate};
-use phantom_raft::{Event, FreeSpace, Network};
+use phantom_raft::{Event, FreeSpace, Members, Network};
 use phantom_types::{Datum, codec};
 
 use crate::leader::work::{Expected, RowPut, RowSpan};
@@ -35,6 +35,8 @@ pub struct NodeSettings {
     /// The size in bytes from which a transaction's writes go to its group as intents before
     /// commit.
     pub intents_from_bytes: usize,
+    /// The log size in bytes beyond which entries are not kept for absent members.
+    pub log_bytes_max: u64,
 }
 
 /// A read starts within milliseconds of getting its timestamp, unless the process was paused.
@@ -48,7 +50,7 @@ fn invalid(what: &str, error: &minicbor::decode::Error) -> Error {
 }
 
 /// Reads [memory bytes, cores, sessions, SQL memory bytes, milliseconds of a slow statement,
-/// `lan` | `shared` | `wan`].
+/// `lan` | `shared` | `wan`, log bytes].
 pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
     let mut input = Decoder::new(bytes);
     let mut read = || -> Read<NodeSettings> {
@@ -64,6 +66,7 @@ pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
                 .ok_or_else(|| minicbor::decode::Error::message("no network of that name"))?,
             keep_versions_ns: KEEP_VERSIONS_NS,
             intents_from_bytes: INTENTS_FROM_BYTES,
+            log_bytes_max: input.u64()?,
         })
     };
     read().map_err(|error| invalid("settings", &error))
@@ -124,7 +127,7 @@ pub fn encode_status(groups: &[Status]) -> Vec<u8> {
         out.array(groups.len() as u64)?;
         for status in groups {
             let group = &status.group;
-            out.map(10)?;
+            out.map(17)?;
             out.str("id")?.u64(group.gid.0)?;
             out.str("leader")?.u32(group.leader.0)?;
             out.str("term")?.u64(group.term.0)?;
@@ -135,17 +138,40 @@ pub fn encode_status(groups: &[Status]) -> Vec<u8> {
             out.str("too_far_behind")?.bool(group.too_far_behind)?;
             out.str("members")?.array(group.members.len() as u64)?;
             for member in &group.members {
-                out.map(4)?.str("node")?.u32(member.node.0)?;
+                out.map(9)?.str("node")?.u32(member.node.0)?;
                 out.str("matched")?.u64(member.matched.0)?;
                 out.str("applied")?.u64(member.applied.0)?;
                 out.str("too_far_behind")?.bool(member.too_far_behind)?;
+                out.str("is_voter")?.bool(member.is_voter)?;
+                out.str("is_heard")?.bool(member.is_heard)?;
+                out.str("is_caught_up")?.bool(member.is_caught_up)?;
+                let sent = status.sent.iter().find(|(node, _)| *node == member.node);
+                let sent = sent.map(|(_, progress)| *progress).unwrap_or_default();
+                out.str("sent_bytes")?.u64(sent.done_bytes)?;
+                out.str("snapshot_bytes")?.u64(sent.total_bytes)?;
             }
             out.str("position")?.u64(status.mark.bytes)?;
+            write_members(&group.list, out.str("membership")?)?;
+            write_members(&group.committed_list, out.str("committed")?)?;
+            out.str("replica")?.u32(group.replica.0)?;
+            out.str("can_change")?.bool(group.can_change)?;
+            out.str("is_installing")?.bool(group.is_installing)?;
+            out.str("installed_bytes")?.u64(status.installed.done_bytes)?;
+            out.str("snapshot_bytes")?.u64(status.installed.total_bytes)?;
         }
         Ok(())
     };
     write().expect(WRITES);
     bytes
+}
+
+/// Writes [index, additions, [voter's replica id..], [learner's replica id..]].
+fn write_members(members: &Members, out: &mut Encoder<&mut Vec<u8>>) -> Written {
+    out.array(4)?.u64(members.index.0)?.u32(members.additions)?;
+    for list in [&members.voters, &members.learners] {
+        crate::cbor::write_list(list, out, |member, out| out.u32(member.replica.0).map(drop))?;
+    }
+    Ok(())
 }
 
 /// Writes a map of numbers.
@@ -165,7 +191,7 @@ pub fn encode_numbers(numbers: &[(&str, u64)]) -> Vec<u8> {
 
 /// Writes [kind, ..]: `became_leader`, group, term | `lost_leadership`, group, term, why |
 /// `member_too_far_behind`, group, node, first | `network`, name | `support_withdrawn`, node |
-/// `leader_lost`, [group..]. Elections that are due are told by themselves.
+/// `members_changed`, group, members | `leader_lost`, [group..]. Elections that are due are told by themselves.
 pub fn encode_event(event: &Event) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
@@ -178,6 +204,9 @@ pub fn encode_event(event: &Event) -> Vec<u8> {
             Event::LostLeadership { gid, term, why } => {
                 out.array(4)?.str("lost_leadership")?.u64(gid.0)?.u64(term.0)?;
                 out.str(&format!("{why:?}"))?;
+            }
+            Event::MembersChanged { gid, members } => {
+                write_members(members, out.array(3)?.str("members_changed")?.u64(gid.0)?)?;
             }
             Event::SupportWithdrawn(node) => {
                 out.array(2)?.str("support_withdrawn")?.u32(node.0)?;

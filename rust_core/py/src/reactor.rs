@@ -256,6 +256,14 @@ impl Reactor {
         self.say(Command::AddGroup(GroupId(group)));
     }
 
+    fn replica(&self, token: u64, command: &[u8]) {
+        self.say(Command::Replica(token, command.to_vec()));
+    }
+
+    fn bulk(&self, peer: u32, message: &[u8]) {
+        self.say(Command::Bulk(NodeId(peer), message.to_vec()));
+    }
+
     fn campaign(&self, groups: Vec<u64>) {
         self.say(Command::Campaign(groups.into_iter().map(GroupId).collect()));
     }

@@ -112,6 +112,11 @@ impl GroupLog {
         self.first
     }
 
+    /// The last released entry.
+    pub fn released(&self) -> Position {
+        self.before
+    }
+
     /// The last index.
     pub fn last(&self) -> LogIndex {
         self.last
@@ -217,6 +222,19 @@ impl GroupLog {
         } else if let Some(run) = self.runs.first_mut() {
             run.0 = self.first;
         }
+    }
+
+    /// Continues after a snapshot that ends with the entry `at`, with or without the later entries.
+    pub fn install(&mut self, at: Position, keeps_tail: bool) {
+        if keeps_tail {
+            let term = self.term_at(at.index).expect("a tail follows a kept entry");
+            self.synced(Position { term, ..at });
+            return self.release(at.index);
+        }
+        (self.before, self.first) = (at, at.index.next());
+        (self.last, self.durable) = (at.index, at.index);
+        self.runs.clear();
+        self.tail.clear();
     }
 
     /// Entries from `from` on: of the tail if it is there, else from the durable log.

@@ -13,15 +13,17 @@
 //!   and a commit index before the entries that came with it.
 //! - A refusal changes no state. A peer's bad message is dropped or refused; only local bugs are
 //!   asserts.
-//! - Each group has a fixed configuration of one to five voters.
+//! - A group has one to six voters, and learners. Its member list changes by one replica at a time.
 //!
-//! This crate knows nothing of entry contents, files or sockets, and reads no clock.
+//! This crate knows nothing of files, sockets or the contents of entries other than member lists,
+//! and reads no clock.
 
 mod cause;
 mod entries;
 mod error;
 mod group;
 mod machine;
+mod members;
 mod message;
 mod network;
 mod progress;
@@ -32,9 +34,10 @@ mod wire;
 
 pub use cause::{ElectionCause, Elections};
 pub use entries::{Entries, Entry, Position};
-pub use error::{Contradiction, Refused};
+pub use error::{ChangeRefused, Contradiction, Refused};
 pub use group::{GroupStatus, MemberStatus, RoleName};
 pub use machine::Machine;
+pub use members::{MEMBERS_KIND, MalformedMembers, Member, Members, Step};
 pub use message::{
     Body, Heartbeat, HeartbeatAnswer, LeadershipTransfer, Line, LineAnswer, Message, Parcel,
 };
@@ -42,6 +45,6 @@ pub use network::Network;
 pub use support::{Promise, SupportState};
 pub use types::{
     BarrierAnswer, BarrierOutcome, Committed, Done, Event, FreeSpace, HardState, Identity, Limits,
-    LogRecord, LostWhy, Member, Outcome, Ready, Restored, Token,
+    LogRecord, LostWhy, Outcome, Ready, Restored, Token,
 };
 pub use wire::{MalformedParcel, decode_parcel, encode_parcel, encoded_len, is_transferring};

@@ -115,10 +115,11 @@ pub enum Body {
         /// An upper bound of the timestamps of its lease reads.
         served: Timestamp,
     },
-    /// The receiver needs entries before `first`, which the leader has released.
+    /// The receiver needs entries that the leader has released. A receiver that holds the last of
+    /// them answers with `Accepted`.
     TooFarBehind {
-        /// The first entry that the leader keeps.
-        first: LogIndex,
+        /// The last released entry. Older releases neither send nor read its term, which is then 0.
+        released: Position,
     },
     /// A read-index round: asks the receiver to confirm the sender's leadership.
     Round {

@@ -17,6 +17,9 @@ const PROBE_AGAIN_BEATS: u64 = 2;
 /// When a probe is repeated with an entry that travels in pieces: 20 MiB at 2 MiB/s.
 const PROBE_LARGE_AGAIN_NS: Nanos = 10_000_000_000;
 
+/// A learner has caught up if all that it lacks is in flight, and no more than so many bytes.
+const CAUGHT_UP_BYTES: usize = 1 << 20;
+
 #[derive(Debug, PartialEq, Eq)]
 pub enum State {
     /// One append at a time; the next after `again`, or at once if it is `None`.
@@ -79,6 +82,8 @@ impl Window {
 #[derive(Debug)]
 pub struct Progress {
     pub member: Member,
+    /// Whether it has a vote in the list in force.
+    pub is_voter: bool,
     /// Its log equals ours up to here, durably.
     pub matched: LogIndex,
     /// The next index to send.
@@ -96,6 +101,8 @@ pub struct Progress {
     pub free_space: Option<FreeSpace>,
     /// The newest commit index that it was told, unless the message was lost.
     pub commit_told: LogIndex,
+    /// When it was last told that it is too far behind.
+    pub told_at: Nanos,
 }
 
 impl Progress {
@@ -104,6 +111,7 @@ impl Progress {
         assert!(matched < next, "{member:?} matches {matched}, and {next} comes next");
         Self {
             member,
+            is_voter: true,
             matched,
             next,
             state: State::Probe { again: None },
@@ -113,7 +121,28 @@ impl Progress {
             all_have: LogIndex(0),
             free_space: None,
             commit_told: LogIndex(0),
+            told_at: 0,
         }
+    }
+
+    /// Whether it was heard within an election timeout. A new leader counts all as just heard.
+    pub fn is_heard(&self, now: Nanos, limits: &Limits) -> bool {
+        now.saturating_sub(self.heard_at) < limits.election_min_ns
+    }
+
+    /// Whether it is heard and accepts entries.
+    pub fn is_active(&self, now: Nanos, limits: &Limits) -> bool {
+        self.is_heard(now, limits) && matches!(self.state, State::Replicate(_))
+    }
+
+    /// Whether commits would not wait for it. Under load a follower always lacks the entries that
+    /// are in flight, so a few of those are allowed.
+    pub fn is_caught_up(&self, commit: LogIndex, now: Nanos, limits: &Limits) -> bool {
+        let State::Replicate(window) = &self.state else { return false };
+        let is_brief = now.saturating_sub(window.since) < limits.heartbeat_ns;
+        let is_close = self.next > commit && window.bytes <= CAUGHT_UP_BYTES && is_brief;
+        let has_space = !self.is_short_of_space();
+        self.is_heard(now, limits) && has_space && (self.matched >= commit || is_close)
     }
 
     /// Whether its disk is known to be under its reserve.

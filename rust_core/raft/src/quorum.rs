@@ -1,4 +1,4 @@
-//! Majority arithmetic for a fixed set of voters.
+//! Majority arithmetic for one list of voters.
 //!
 //! A majority of n is n / 2 + 1. Pure functions, so that every shape of quorum can be enumerated.
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, ReplicaId, Term, Timestamp};
 
-use crate::{Entry, Network, Parcel, Refused, SupportState};
+use crate::{Entry, Member, Members, Network, Parcel, Position, Refused, SupportState};
 
 /// The caller's name for a proposal or a barrier; comes back in the answer.
 pub type Token = u64;
@@ -18,15 +18,6 @@ pub struct Identity {
     pub node: NodeId,
     /// How often the node has started; makes contexts unique over restarts. Below 2^24.
     pub incarnation: u32,
-}
-
-/// One voting copy of a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Member {
-    /// The replica's node.
-    pub node: NodeId,
-    /// Which copy it is; never reused within the group, never 0.
-    pub replica: ReplicaId,
 }
 
 /// What a replica must remember over a restart, besides its entries.
@@ -52,8 +43,8 @@ pub struct Restored {
     pub gid: GroupId,
     /// This node's replica.
     pub me: Member,
-    /// All voters, this one among them; one to five.
-    pub members: Vec<Member>,
+    /// A committed member list, no older than any in the entries up to `applied`.
+    pub members: Members,
     /// The newest durable state; the default for a new group.
     pub hard: HardState,
     /// The last entry whose effects are in durable tables: committed for certain.
@@ -61,6 +52,8 @@ pub struct Restored {
     /// Whether members with full disks are skipped while others can store the entries. If false,
     /// entries go to all members and use the reserve, so they must be few and small.
     pub spares_full: bool,
+    /// Whether a snapshot is being installed. `applied` is then the last released index.
+    pub is_installing: bool,
 }
 
 /// Timer durations and size limits.
@@ -183,6 +176,20 @@ pub enum LogRecord {
     },
     /// Replaces what the node must remember of its promises.
     Support(SupportState),
+    /// A snapshot is being installed, so the group's applied state is not to be trusted.
+    Installing {
+        /// The group.
+        gid: GroupId,
+    },
+    /// Releases the entries up to a snapshot's, and then ends the installation.
+    Installed {
+        /// The group.
+        gid: GroupId,
+        /// The last entry that the snapshot covers; it may lie beyond the log.
+        at: Position,
+        /// Whether the entries from that index on conflict with it, and must be truncated first.
+        truncates: bool,
+    },
 }
 
 /// Entries that are committed and durable here, to be applied in order.
@@ -286,7 +293,14 @@ pub enum Event {
     LeaderLost(Vec<GroupId>),
     /// The machine adopted another network profile.
     NetworkChanged(Network),
-    /// A member lacks entries that were already released, and cannot take part.
+    /// This replica has applied a new member list.
+    MembersChanged {
+        /// The group.
+        gid: GroupId,
+        /// The list, which is committed.
+        members: Members,
+    },
+    /// A member lacks entries that were already released, and needs a snapshot.
     MemberTooFarBehind {
         /// The group.
         gid: GroupId,

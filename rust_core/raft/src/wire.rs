@@ -66,6 +66,7 @@ const TRANSFER_PRE_VOTE_ANSWER: u8 = 16;
 const PERMITTED_VOTE: u8 = 17;
 const PROMISING_ACCEPTED: u8 = 18;
 const TRANSFER_RESIGNATION: u8 = 19;
+const TOO_FAR_BEHIND_WITH_TERM: u8 = 20;
 
 /// The absence of a step-down statement.
 const NONE: LeadershipTransfer = LeadershipTransfer { term: Term(0), served: Timestamp::MIN };
@@ -91,7 +92,8 @@ fn kind_of(body: &Body) -> u8 {
         Body::Commit { .. } => 8,
         Body::Resignation { served: Timestamp::MIN } => RESIGNATION,
         Body::Resignation { .. } => TRANSFER_RESIGNATION,
-        Body::TooFarBehind { .. } => 10,
+        Body::TooFarBehind { released: Position { term: Term(0), .. } } => 10,
+        Body::TooFarBehind { .. } => TOO_FAR_BEHIND_WITH_TERM,
         Body::Round { .. } => 11,
         Body::RoundAnswer { .. } => 12,
         Body::Ask { .. } => 13,
@@ -119,6 +121,7 @@ pub fn encoded_len(parcel: &Parcel) -> usize {
                 + match &message.body {
                     Body::PreVote { .. }
                     | Body::Vote { permit: NONE, .. }
+                    | Body::TooFarBehind { released: Position { term: Term(1..), .. } }
                     | Body::Accepted { epoch: 1.., .. } => 16,
                     Body::Vote { .. } => 32,
                     Body::PreVoteAnswer { transfer: NONE, .. } | Body::VoteAnswer { .. } => 1,
@@ -221,7 +224,11 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
                 put_u64(out, *epoch);
             }
         }
-        Body::Commit { index } | Body::TooFarBehind { first: index } => put_u64(out, index.0),
+        Body::Commit { index } => put_u64(out, index.0),
+        Body::TooFarBehind { released: Position { index, term: Term(0) } } => {
+            put_u64(out, index.next().0)
+        }
+        Body::TooFarBehind { released } => put_position(out, *released),
         Body::Round { context: number }
         | Body::RoundAnswer { context: number }
         | Body::Ask { request: number } => put_u64(out, *number),
@@ -350,7 +357,11 @@ fn decode_body(kind: u8, sent_in: Term, r: &mut Reader<'_>) -> Result<Body, Malf
         8 => Body::Commit { index: index(r)? },
         RESIGNATION => Body::Resignation { served: Timestamp::MIN },
         TRANSFER_RESIGNATION => Body::Resignation { served: Timestamp(r.u64()?) },
-        10 => Body::TooFarBehind { first: index(r)? },
+        10 => {
+            let index = LogIndex(index(r)?.0.saturating_sub(1));
+            Body::TooFarBehind { released: Position { index, term: Term(0) } }
+        }
+        TOO_FAR_BEHIND_WITH_TERM => Body::TooFarBehind { released: position(r)? },
         11 => Body::Round { context: r.u64()? },
         12 => Body::RoundAnswer { context: r.u64()? },
         13 => Body::Ask { request: r.u64()? },
@@ -446,7 +457,8 @@ mod tests {
             Body::Resignation { served: Timestamp::MIN },
             Body::Resignation { served: transfer.served },
             Body::Handover { transfer_target: ReplicaId(3), served: transfer.served },
-            Body::TooFarBehind { first: LogIndex(100) },
+            Body::TooFarBehind { released: Position { index: LogIndex(99), term: Term(0) } },
+            Body::TooFarBehind { released: Position { index: LogIndex(99), term: Term(2) } },
             Body::Round { context: 77 },
             Body::RoundAnswer { context: 77 },
             Body::Ask { request: 78 },

@@ -143,8 +143,12 @@ pub enum Command {
     TemporarySchemas(u64),
     /// Asks for the distributed and reference tables of all databases: a token.
     DistributedTables(u64),
-    /// Adds this node's replica of the next shard group; any other group is ignored.
+    /// Founds this node's replica of a shard group whose voters are the cluster's founders.
     AddGroup(GroupId),
+    /// Changes members, makes or drops a replica, or moves a snapshot: a token, and CBOR.
+    Replica(u64, Vec<u8>),
+    /// Sends a peer's control plane a large message, on the bulk stream.
+    Bulk(NodeId, Vec<u8>),
     /// The coordinator's commands for a commit across groups: its number, and CBOR.
     Commit(u64, Vec<u8>),
     /// Collects the lock waits of all groups: a token.

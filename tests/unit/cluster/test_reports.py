@@ -50,7 +50,7 @@ class Hearing:
         node: Any = core
         self.disks = Disks(node)
         self.reports = Reports(node, self.disks)
-        self.control = Control(self.reports, self.disks, Mock(), Mock(), Mock())
+        self.control = Control(self.reports, self.disks, Mock(), Mock(), Mock(), snapshots=Mock())
 
 
 FOLLOWED = a_group(2, leader=1, term=5, commit=8, applied=7)

@@ -76,7 +76,10 @@ async def test_the_controller_campaigns_when_a_wave_is_due(
     del autojump_clock
     asked: list[tuple[float, list[int]]] = []
     controller = ElectionController(
-        FakeWorld(), 1, [1, 2, 3], lambda groups: asked.append((trio.current_time(), groups))
+        FakeWorld(),
+        1,
+        lambda: dict.fromkeys([1, 4, 6], (1, 2, 3)),
+        lambda groups: asked.append((trio.current_time(), groups)),
     )
     begin = trio.current_time()
     async with trio.open_nursery() as nursery:
@@ -94,6 +97,12 @@ async def test_reports_beyond_what_is_held_are_dropped(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     del autojump_clock
-    controller = ElectionController(FakeWorld(), 1, [1, 2, 3], lambda _: None)
+    controller = ElectionController(FakeWorld(), 1, lambda: {1: (1, 2, 3)}, lambda _: None)
     for _ in range(5_000):
         controller.due([1])
+
+
+def test_a_node_campaigns_only_where_it_votes_and_by_its_rank_there():
+    voters = {3: (4, 5, 6), 4: (1, 2, 3), 6: (2, 3, 4)}
+    waves = plan([3, 4, 5, 6], 4, voters, lambda: 0.0)
+    assert [(wave.groups, wave.delay_s > 0) for wave in waves] == [((3,), False), ((6,), True)]

@@ -51,6 +51,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         who("decisions", "wanted", "gone"),
         who("elections", "due"),
         who("control", "received"),
+        snapshots=SimpleNamespace(look=lambda: None),
         orphaned_schemas=SimpleNamespace(
             has_more=lambda: told.did.append(("orphaned_schemas", left))
         ),

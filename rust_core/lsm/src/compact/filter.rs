@@ -12,23 +12,25 @@
 //! - Void versions, which no read sees, are dropped at once and shadow nothing.
 //! - In unwanted and expired spans, all versions up to the span's timestamp are dropped if the
 //!   oldest boundary sees them.
+//! - In a span that is being purged, everything is dropped: no read of it is left.
 //!
 //! The filter receives entries in key order, newest first, and never reads values.
 
 use std::sync::Arc;
 
-use super::unwanted::Unwanted;
+use super::unwanted::{Purged, Unwanted};
 use crate::key;
 
 /// The garbage collection settings of one keyspace.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Garbage {
     pub rules: Vec<GcRule>,
-    /// Counts the changes of `rules`.
+    /// Counts the changes of `rules`, and the purges.
     pub epoch: u64,
     pub unwanted: Unwanted,
     /// Like `unwanted`, with its own timestamp, for data whose retention period has ended.
     pub expired: Unwanted,
+    pub purged: Vec<Purged>,
 }
 
 impl Garbage {
@@ -109,6 +111,9 @@ impl Filter {
         let class = self.boundaries.iter().copied().find(|boundary| *boundary >= seq);
         let oldest = self.boundaries.first().copied();
         let logical = key::logical(key, self.versioned);
+        if self.garbage.purged.iter().any(|purged| purged.has(logical)) {
+            return Verdict::Drop;
+        }
         if !self.started || logical != self.logical {
             self.logical.clear();
             self.logical.extend_from_slice(logical);

@@ -3,7 +3,8 @@
 //! Compaction is leveled. Level 0 is scored by its number of tables and deeper levels by their
 //! size; the keyspace and level with the highest score go first. Within a level, the table with the
 //! least overlap in the next level, relative to its size, is chosen. A table that holds only
-//! unwanted data precedes all of these, because dropping it takes no work and no free space.
+//! unwanted data precedes all of these, because dropping it takes no work and no free space. The
+//! tables of a purge come next, since a replica may be waiting for it.
 //!
 //! When no level is too large, compaction reclaims space. It picks a table of which a quarter is
 //! unwanted or collectable, or one whose old versions may shadow a quarter of the entries beneath
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use phantom_base::Set;
 
 use super::filter::{Garbage, GcRule};
-use super::unwanted::Unwanted;
+use super::unwanted::{Purged, Unwanted};
 use crate::table::Table;
 use crate::version::{LEVELS, Levels};
 
@@ -85,6 +86,8 @@ pub(crate) fn pick(
         let (level, table) = seen(levels, oldest).find(|(_, table)| is_nobodys(table))?;
         Some(alone(keyspace, level, table, true))
     });
+    let of_purges = idle()
+        .filter_map(|(keyspace, levels)| purging(levels, keyspace, &garbage(keyspace).purged));
     let by_garbage = idle().filter_map(|(keyspace, levels)| {
         let Garbage { rules, unwanted, expired, .. } = garbage(keyspace);
         let of = |gone| dropped(levels, keyspace, oldest, gone);
@@ -94,7 +97,7 @@ pub(crate) fn pick(
             .or_else(|| hiding(levels, keyspace, oldest, &rules))
     });
     let is_sound = |choice: &Choice| !choice.inputs().any(|t| refused.contains(&t.file));
-    unread.chain(by_size).chain(by_garbage).find(is_sound)
+    unread.chain(of_purges).chain(by_size).chain(by_garbage).find(is_sound)
 }
 
 /// A level's size relative to its threshold, in thousandths.
@@ -151,6 +154,21 @@ fn hiding(levels: &Levels, keyspace: usize, oldest: u64, rules: &[GcRule]) -> Op
         *level > 0 && (1..=table.properties.entries * 4).contains(&under(*level, from_ref(table)))
     })?;
     Some(down(levels, keyspace, level, from_ref(table)))
+}
+
+/// Picks a table that a purge deletes unread, or else one that it must rewrite.
+fn purging(levels: &Levels, keyspace: usize, purged: &[Purged]) -> Option<Choice> {
+    let find = |has: fn(&Purged, &Table) -> bool| {
+        purged.iter().find_map(|purged| levels.all().find(|(_, table)| has(purged, table)))
+    };
+    if let Some((level, table)) = find(Purged::has_all_of) {
+        return Some(alone(keyspace, level, table, true));
+    }
+    match find(Purged::may_be_in)? {
+        // File numbers order level 0, so none of its tables can be rewritten in place.
+        (0, _) => choose(levels, keyspace, 0),
+        (level, table) => Some(alone(keyspace, level, table, false)),
+    }
 }
 
 /// Picks all of level 0, or one deeper table, if a quarter of it is unwanted.

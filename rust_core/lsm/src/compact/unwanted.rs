@@ -11,6 +11,34 @@ use crate::table::Table;
 /// A key range: start inclusive, end exclusive.
 pub type KeySpan = (Vec<u8>, Vec<u8>);
 
+/// A span that is being purged: all of its entries go, whatever their timestamps.
+#[derive(Clone, Debug)]
+pub(crate) struct Purged {
+    /// The purge's sequence number.
+    pub seq: u64,
+    pub span: KeySpan,
+    /// Tables written in this epoch of the collection rules, or later, have nothing of the span.
+    pub epoch: u64,
+}
+
+impl Purged {
+    pub fn has(&self, logical: &[u8]) -> bool {
+        self.span.0.as_slice() <= logical && logical < self.span.1.as_slice()
+    }
+
+    /// Whether a table may hold entries of the span.
+    pub fn may_be_in(&self, table: &Table) -> bool {
+        let (first, last) = table.logical_bounds();
+        table.epoch < self.epoch && first < self.span.1.as_slice() && self.span.0.as_slice() <= last
+    }
+
+    /// Whether a table holds nothing else.
+    pub fn has_all_of(&self, table: &Table) -> bool {
+        let (first, last) = table.logical_bounds();
+        self.has(first) && self.has(last)
+    }
+}
+
 /// Spans whose versions can be dropped, each up to its own timestamp. Newer versions are kept.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unwanted {

@@ -12,10 +12,12 @@
 //! - `write.rs`: batches, applied entries, write stalls and free space checks
 //! - `read.rs`: point reads and scans
 //! - `jobs.rs`: flushes, compactions and manifest edits
+//! - `purge.rs`: the removal of whole spans
 //! - `snapshot.rs`: the sequence numbers that reads use
 
 mod jobs;
 mod open;
+mod purge;
 mod read;
 mod snapshot;
 mod write;
@@ -39,6 +41,7 @@ use crate::version::{LEVELS, Levels, View};
 use crate::{EngineOptions, Error, Keyspace, KeyspaceOptions, Result, Span};
 
 pub use jobs::Job;
+pub use purge::Purge;
 pub use read::{Cached, Slice};
 pub use snapshot::Snapshot;
 pub use write::{Durability, Seq};

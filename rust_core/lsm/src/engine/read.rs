@@ -12,7 +12,7 @@ use std::sync::Arc;
 use phantom_base::sync::Ordering;
 
 use super::{Engine, Inner, Snapshot};
-use crate::iter::{At, Iter, LevelCursor, Merge, Source, VersionIter};
+use crate::iter::{At, Iter, LevelCursor, Merge, Source, VersionIter, Writes};
 use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
 use crate::table::{Access, Block, Found, Table, TableCursor, Version};
@@ -209,6 +209,28 @@ impl Engine {
         let merge = self.inner.merge(&view, keyspace, span, direction);
         let at = At { seq: at.seq().0, sight, since };
         VersionIter::new(merge, at, span, direction, view)
+    }
+
+    /// Scans all versions and tombstones in `start..end`, past the block cache. The snapshot may be
+    /// dropped as soon as this returns.
+    pub fn writes(&self, at: &Snapshot, k: Keyspace, span: (&[u8], &[u8])) -> Result<Writes> {
+        let (keyspace, _) = self.inner.keyspace(k)?;
+        let (view, cache) = (self.inner.view.load_full(), &self.inner.cache);
+        let memtables = view.memtables().filter(|it| !it.lists[keyspace].is_empty());
+        let mut sources: Vec<_> =
+            memtables.map(|it| Source::Mem(MemCursor::new(it.clone(), keyspace))).collect();
+        for level in 0..LEVELS {
+            let tables = view.levels[keyspace].tables(level).iter();
+            let tables = tables.filter(|table| table.overlaps(span.0, span.1)).cloned();
+            if level == 0 {
+                let cursor = |table| TableCursor::new(table, cache.clone(), Access::Pass);
+                sources.extend(tables.map(cursor).map(Source::Table));
+            } else if let tables @ [_, ..] = tables.collect::<Vec<_>>().as_slice() {
+                let cursor = LevelCursor::new(tables.into(), cache.clone(), Access::Pass);
+                sources.push(Source::Level(cursor));
+            }
+        }
+        Writes::new(Merge::new(sources, Direction::Backward), k, at.seq().0, span)
     }
 }
 

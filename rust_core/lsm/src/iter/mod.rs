@@ -12,6 +12,7 @@
 mod level;
 mod plain;
 mod versions;
+mod writes;
 
 use std::cmp::Ordering;
 
@@ -23,6 +24,7 @@ pub(crate) use level::LevelCursor;
 pub use plain::Iter;
 pub(crate) use versions::At;
 pub use versions::{Version, VersionIter};
+pub use writes::Writes;
 
 pub(crate) enum Source {
     Mem(MemCursor),

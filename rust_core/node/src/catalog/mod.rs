@@ -29,7 +29,7 @@ use phantom_types::{
     SequenceBounds, Sizes,
 };
 
-use crate::replication::{Applied, Observer};
+use crate::replication::{Applied, Observer, Replaced};
 use former::FormerTables;
 
 pub use own::{OwnObjects, own_objects, own_statistics, seen_from};
@@ -292,10 +292,9 @@ impl Catalog {
         *self.placement.write() = placement;
     }
 
-    /// All colocation sets, that of the system too.
+    /// The colocation sets of this node's readable replicas, that of the system too.
     pub fn sets(&self) -> Vec<u32> {
-        let placement = self.placement.read();
-        [SYSTEM_SET].into_iter().chain(placement.sets()).collect()
+        self.placement.read().sets().collect()
     }
 
     /// The group that has the catalog itself.
@@ -316,21 +315,22 @@ impl Catalog {
     pub fn load(&self, engine: &Arc<Engine>) -> phantom_base::Result<()> {
         self.engine.get_or_init(|| Arc::clone(engine));
         let reader = Reader::newest(engine.clone(), Sight::up_to(u64::MAX));
-        let mut schema = self.schema.lock();
-        for set in self.placement.read().sets() {
-            let relation = RelationId::schema(set);
-            let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
-            while let Some(entry) = rows.next()? {
-                match schema_row(entry.row) {
-                    Some((version, oid)) if set == FIRST_SET => _ = schema.insert(oid, version),
-                    Some((version, oid)) => {
-                        self.shard_schemas.lock().insert((set, oid), version);
-                    }
-                    None => {}
-                }
-            }
+        for set in self.sets().into_iter().filter(|set| *set > FIRST_SET) {
+            self.load_shard(&reader, set)?;
         }
-        let (mut former, mut oids) = (self.former.lock(), Vec::new());
+        self.load_objects(&reader, engine.position(self.group().0))
+    }
+
+    fn load_shard(&self, reader: &Reader, set: u32) -> phantom_base::Result<()> {
+        let versions = unnamed::schema_versions(set, reader)?.into_iter();
+        self.shard_schemas.lock().extend(versions.map(|(oid, version)| ((set, oid), version)));
+        Ok(())
+    }
+
+    /// Replaces the catalog in memory by the stored one, which is applied up to `position`.
+    fn load_objects(&self, reader: &Reader, position: u64) -> phantom_base::Result<()> {
+        let schema = unnamed::schema_versions(FIRST_SET, reader)?;
+        let (mut former, mut oids) = (FormerTables::default(), Vec::new());
         let relation = RelationId::FORMER_TABLES;
         let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
         while let Some(entry) = rows.next()? {
@@ -355,7 +355,9 @@ impl Catalog {
             let statistics = Statistics::decode(entry.row).ok().flatten().map(Arc::new);
             known.extend(oid.map(|oid| (oid, statistics)));
         }
-        let version = engine.position(self.group().0).max(1);
+        let version = position.max(self.version() + 1);
+        *self.schema.lock() = schema;
+        *self.former.lock() = former;
         let loaded = CatalogSnapshot::default().with(version, changes).with_statistics(known);
         *self.shown.write() = Shown { all: Arc::new(loaded), of: Map::new() };
         Ok(())
@@ -375,15 +377,36 @@ impl Catalog {
 
     /// The observer through which the apply worker updates this catalog.
     pub fn watcher(&self) -> Box<dyn Observer> {
-        Box::new(CatalogWatcher { catalog: self.clone() })
+        Box::new(CatalogWatcher { catalog: self.clone(), is_partial: false })
     }
 }
 
 struct CatalogWatcher {
     catalog: Catalog,
+    /// The catalog's group is being replaced. Until then the catalog in memory stays as it was.
+    is_partial: bool,
 }
 
 impl Observer for CatalogWatcher {
+    fn forget(&mut self, gid: GroupId) {
+        self.is_partial |= gid == self.catalog.group();
+        self.catalog.shard_schemas.lock().retain(|(set, _), _| group_of_set(*set) != gid);
+    }
+
+    fn reload(&mut self, replaced: &Replaced<'_>) -> phantom_base::Result<()> {
+        let (catalog, set) = (&self.catalog, set_of_group(replaced.gid));
+        let reader = Reader::newest(Arc::clone(replaced.engine), Sight::up_to(u64::MAX));
+        match set {
+            SYSTEM_SET => catalog.has_new_ranges.store(true, Ordering::Relaxed),
+            FIRST_SET => self.is_partial = false,
+            _ => return catalog.load_shard(&reader, set),
+        }
+        if self.is_partial {
+            return Ok(());
+        }
+        catalog.load_objects(&reader, replaced.engine.position(catalog.group().0))
+    }
+
     fn applied(&mut self, applied: &Applied<'_>) {
         let (mut changes, mut known) = (OwnObjects::new(), KnownTables::new());
         // The OIDs whose schema key or former descriptor this batch writes.

@@ -1,15 +1,15 @@
-//! Where rows are: set `n` is Raft group `n + 1`, and every member of the formation has a replica of each group.
+//! Where rows are: set `n` is Raft group `n + 1`, and a node has replicas of any subset of the groups.
 //!
 //! Sets 0 and 1 exist from the start. The control plane allocates further ones for shards, records them in
-//! `SHARD_RANGES`, and adds their groups on each node in ascending order (`phantomdb/sharding`).
+//! `SHARD_RANGES`, and decides which nodes hold them (`phantomdb/sharding`).
 
 use minicbor::Encoder;
 use phantom_base::sync::Ordering;
 use phantom_base::{Error, GroupId, Map, NodeId, Result, Set};
-use phantom_mvcc::key::RelationId;
+use phantom_mvcc::key::{FIRST_SET, RelationId};
 use phantom_sql::catalog::{Distribution, FIRST_DATABASE, FIRST_SHARD_SET, Table};
 
-use super::Catalog;
+use super::{Catalog, set_of_group};
 
 /// The set of system rows, which belong to no table descriptor.
 pub const SYSTEM_SET: u32 = 0;
@@ -23,29 +23,29 @@ const WRITES: &str = "a Vec takes every write";
 /// The bytes of relations, by set and relation.
 pub type ShardSizes = Map<u32, Map<u32, u64>>;
 
-/// The sets whose groups this node has.
+/// The sets of this node's readable replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Placement {
-    /// They are numbered from 0 without gaps.
-    set_count: u32,
+    sets: Set<u32>,
     members: Vec<NodeId>,
 }
 
 impl Placement {
     /// Of a node that has these groups.
     pub fn of(groups: impl Iterator<Item = GroupId>, members: &[NodeId]) -> Self {
-        Self { set_count: groups.count() as u32, members: members.to_vec() }
+        Self { sets: groups.map(set_of_group).collect(), members: members.to_vec() }
     }
 
-    /// The sets of tables.
+    /// The sets, in ascending order.
     pub fn sets(&self) -> impl Iterator<Item = u32> {
-        SYSTEM_SET + 1..self.set_count
+        self.sets.iter().copied()
     }
 
-    /// Writes [[set, [[group, [node..]]]]..].
+    /// Writes [[set, [[group, [founder..]]]]..], always with the two sets that every node gets.
     pub fn encode(&self) -> Vec<u8> {
         let nodes: Vec<u32> = self.members.iter().map(|node| node.0).collect();
-        let sets = (0..self.set_count).map(|set| (set, [(set + 1, &nodes)]));
+        let sets: Set<u32> = self.sets().chain([SYSTEM_SET, FIRST_SET]).collect();
+        let sets = sets.into_iter().map(|set| (set, [(set + 1, &nodes)]));
         let mut bytes = Vec::new();
         Encoder::new(&mut bytes).encode(sets.collect::<Vec<_>>()).expect(WRITES);
         bytes
@@ -61,19 +61,6 @@ impl Catalog {
     pub fn group_of(&self, set: u32) -> Result<GroupId> {
         let group = (set < FIRST_SHARD_SET + SHARDS_MAX).then(|| GroupId(u64::from(set) + 1));
         group.ok_or_else(|| Error::internal(format!("set {set} is in no group")))
-    }
-
-    /// The group that this node adds next.
-    ///
-    /// # Errors
-    /// `XX000` if it has as many as a cluster can have.
-    pub fn next_group(&self) -> Result<GroupId> {
-        self.group_of(self.placement.read().set_count)
-    }
-
-    /// Notes that this node has added `next_group`.
-    pub fn note_added_group(&self) {
-        self.placement.write().set_count += 1;
     }
 
     /// Whether a row of `SHARD_RANGES` was applied since the last call.
@@ -141,10 +128,9 @@ mod tests {
         assert_eq!(catalog.encode_placement(), bytes);
         assert_eq!(catalog.group_of(SYSTEM_SET), Ok(GroupId::SYSTEM));
         assert_eq!(catalog.group_of(40), Ok(GroupId(41)));
-        assert_eq!((catalog.sets(), catalog.next_group()), (vec![0, 1], Ok(GroupId(3))));
-        catalog.note_added_group();
-        assert_eq!((catalog.sets(), catalog.next_group()), (vec![0, 1, 2], Ok(GroupId(4))));
-        (1..SHARDS_MAX).for_each(|_| catalog.note_added_group());
-        assert!(catalog.next_group().is_err());
+        assert_eq!(catalog.sets(), [0, 1]);
+        catalog.place(Placement::of([2, 9, 4].map(GroupId).into_iter(), &[]));
+        assert_eq!(catalog.sets(), [1, 3, 8]);
+        assert!(catalog.group_of(FIRST_SHARD_SET + SHARDS_MAX).is_err());
     }
 }

@@ -73,7 +73,7 @@ impl Catalog {
 }
 
 /// The versions in a set's schema keys, by OID.
-fn schema_versions(set: u32, reader: &Reader) -> Result<Map<u32, u32>> {
+pub(super) fn schema_versions(set: u32, reader: &Reader) -> Result<Map<u32, u32>> {
     let mut versions = Map::new();
     let relation = RelationId::schema(set);
     let mut rows = reader.scan(&relation.prefix(), &relation.end())?;

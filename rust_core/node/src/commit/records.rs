@@ -20,7 +20,7 @@ use crate::cbor::{
     Out, Read, WRITES, Written, counted, expect_fields, list, maybe, read_mode, write_maybe,
 };
 use crate::replication::entry::TxnId;
-use crate::replication::{Applied, Observer};
+use crate::replication::{Applied, Observer, Replaced, records_span};
 
 const KEYSPACE: Keyspace = Keyspace::PREPARED;
 
@@ -138,14 +138,16 @@ impl Records {
         Self { table: Arc::default(), horizon }
     }
 
-    /// Reads the records in the engine. Called once, between opening it and applying entries.
+    /// Reads a group's records from the engine, while none of its entries are applied.
     ///
     /// # Errors
     /// `XX001` for a record that does not decode.
-    pub fn load(&self, engine: &Engine) -> Result<(), Error> {
+    pub fn load(&self, engine: &Engine, group: GroupId) -> Result<(), Error> {
         let failed = |error: phantom_lsm::Error| Error::new(error.sqlstate(), error.to_string());
         let at = engine.snapshot();
-        let scan = engine.scan(&at, KEYSPACE, Span::default(), Direction::Forward);
+        let (start, end) = records_span(group);
+        let span = Span { start: Some(&start), end: Some(&end) };
+        let scan = engine.scan(&at, KEYSPACE, span, Direction::Forward);
         let mut scan = scan.map_err(failed)?;
         while let Some((key, value)) = scan.next().map_err(failed)? {
             let (Some(name), Ok(record)) = (parse_key(key), Record::read(value)) else {
@@ -215,6 +217,16 @@ impl Observer for Records {
             let record = (op.kind == OpKind::Put).then(|| Record::read(op.value));
             self.set(name, record.transpose().expect("leaders write valid records"));
         }
+    }
+
+    fn forget(&mut self, gid: GroupId) {
+        for (txn, _) in self.select(|group, _| group == gid) {
+            self.set((gid, txn), None);
+        }
+    }
+
+    fn reload(&mut self, replaced: &Replaced<'_>) -> Result<(), Error> {
+        self.load(replaced.engine, replaced.gid)
     }
 }
 

@@ -126,7 +126,10 @@ impl NodeCore {
             (at.min(*changed) > searched).then(|| (set, at, horizon.oldest(group_of_set(set))))
         });
         let due: Vec<_> = due.collect();
-        if due.is_empty() {
+        // Without the whole catalog, every row would seem to be dropped.
+        let has_catalog =
+            [GroupId::SYSTEM, GroupId::ROWS].map(|it| self.replication.is_readable(it));
+        if due.is_empty() || has_catalog.contains(&false) {
             return;
         }
         let catalog_group = self.catalog.group();
@@ -156,9 +159,26 @@ impl NodeCore {
         let Some(found) = results.get() else { return false };
         dropped.extend(found.clone());
         *search = None;
-        let spans =
-            dropped.values().flat_map(|(spans, at)| spans.iter().map(|it| (it.clone(), at.0)));
-        self.replication.engine().set_unwanted(Keyspace(DATA), spans.collect()).expect(VERSIONED);
+        self.declare_dropped();
         true
+    }
+
+    /// Forgets what was found in replicas whose state has been replaced. A running search may have
+    /// read them, so its results are ignored.
+    pub(super) fn forget_garbage(&mut self, groups: &[GroupId]) {
+        let Collection { search, dropped, void, .. } = &mut self.collection;
+        *search = None;
+        dropped.retain(|set, _| !groups.contains(&group_of_set(*set)));
+        void.retain(|(group, _), _| !groups.contains(group));
+        self.declare_dropped();
+    }
+
+    fn declare_dropped(&self) {
+        let spans = self
+            .collection
+            .dropped
+            .values()
+            .flat_map(|(spans, at)| spans.iter().map(|it| (it.clone(), at.0)));
+        self.replication.engine().set_unwanted(Keyspace(DATA), spans.collect()).expect(VERSIONED);
     }
 }

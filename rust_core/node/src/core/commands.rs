@@ -99,18 +99,6 @@ impl NodeCore {
         self.catalog.encode_placement()
     }
 
-    /// Adds this node's replica of the next shard group. Returns false, and does nothing, for any other group:
-    /// groups are added in ascending order without gaps.
-    pub fn add_group(&mut self, group: GroupId) -> bool {
-        // If the log rejects the record, the next poll fails and ends the node.
-        let is_added = self.catalog.next_group() == Ok(group)
-            && matches!(self.replication.add_shard_group(group), Ok(Ok(())));
-        if is_added {
-            self.catalog.note_added_group();
-        }
-        is_added
-    }
-
     /// The distributed and reference tables of all databases, as CBOR.
     pub fn distributed_tables(&self) -> Vec<u8> {
         self.catalog.encode_distributed()

@@ -5,6 +5,7 @@
 //! sessions, and repeats until nothing makes progress.
 //!
 //! - `commands`: input between two turns
+//! - `groups`: commands that change replicas, and snapshots
 //! - `carry`: executes the effects of the gateway and the leaders
 //! - `keys`: statements and lookups for the Redis protocol
 //! - `leaders`: the leader state of each group
@@ -24,6 +25,7 @@ mod carry;
 mod collection;
 mod commands;
 mod counts;
+mod groups;
 mod keys;
 mod leaders;
 mod records;
@@ -45,7 +47,7 @@ pub use self::keys::{KeyAccess, KeyStore};
 use self::leaders::Leaders;
 pub use self::records::RecordWatcher;
 use self::replicas::Current;
-use crate::catalog::{Catalog, Placement};
+use crate::catalog::Catalog;
 use crate::commit::{self, Records};
 use crate::control::{self, NodeSettings};
 use crate::gateway::{self, Gateway, Parts};
@@ -168,6 +170,7 @@ impl NodeCore {
         let opened = replication::Settings {
             memory_bytes: settings.memory_bytes,
             cores: settings.cores,
+            log_bytes_max: settings.log_bytes_max,
             limits: phantom_raft::Limits::of(settings.network),
             observer: Box::new(observer),
             ..replication::Settings::default()
@@ -183,12 +186,9 @@ impl NodeCore {
         .map_err(|error| answer(&error))?;
         let node = replication.node();
         let engine = Arc::clone(replication.engine());
-        let members: Vec<_> = replication.formation().members.iter().map(|it| it.node).collect();
-        catalog.place(Placement::of(replication.groups(), &members));
+        catalog.place(groups::placement(&replication));
         catalog.load(&engine)?;
-        records::load(&engine, &horizon)?;
-        parts.load(&engine)?;
-        records::begin(&replication, &horizon, &commits);
+        records::begin(&replication, &horizon, &commits, &parts)?;
         let memory = Account::new(settings.sql_memory_bytes);
         let account = Some(Arc::clone(&memory));
         let of_query = QueryMemory { bytes: QUERY_MEMORY_BYTES, account };
@@ -270,6 +270,8 @@ impl NodeCore {
         for _ in 0..ROUNDS_MAX {
             let effects = self.replication.turn(TURN_NS).map_err(|error| answer(&error))?;
             moved |= effects.moved;
+            self.follow_replicas();
+            self.on_snapshot_replies(effects.snapshots);
             for event in effects.events {
                 match &event {
                     phantom_raft::Event::ElectionDue(groups) => {

@@ -2,13 +2,13 @@
 //! answered.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, LogIndex, Timestamp, sqlstate};
+use phantom_base::{Error, GroupId, LogIndex, Timestamp, sqlstate};
 use phantom_lsm::{Direction, Engine, OpKind, Ops, Span};
 use phantom_mvcc::intents::{RECORDS, read_record};
 use phantom_mvcc::{Fate, Horizon};
 
 use crate::leader::Commits;
-use crate::replication::{Applied, Observer, Replication};
+use crate::replication::{Applied, Observer, Replaced, Replication, records_span};
 
 /// Passes applied intent records to the horizon, and remembers which transactions committed.
 pub struct RecordWatcher(pub Arc<Horizon>, pub Arc<Commits>);
@@ -33,12 +33,37 @@ impl Observer for RecordWatcher {
             }
         }
     }
+
+    fn forget(&mut self, gid: GroupId) {
+        self.0.forget(gid);
+    }
+
+    fn reload(&mut self, replaced: &Replaced<'_>) -> Result<(), Error> {
+        let Replaced { gid, engine, mark, floor } = replaced;
+        load(engine, &self.0, *gid)?;
+        if mark.newest > Timestamp::MIN {
+            self.0.applied(*gid, mark.newest);
+        }
+        // Otherwise a commit inside the snapshot would be denied, and its client would repeat it.
+        self.1.begin(*gid, *floor);
+        Ok(())
+    }
 }
 
-/// Initialises the horizon and the commit history from each group's flushed position. Call once,
-/// after opening and before the first batch is applied.
-pub fn begin(replication: &Replication, horizon: &Horizon, commits: &Commits) {
-    for group in replication.groups() {
+/// Initialises the horizon and the commit history from each readable group's flushed position. Call
+/// once, after opening and before the first batch is applied.
+///
+/// # Errors
+/// `XX001` for a record that does not decode.
+pub fn begin(
+    replication: &Replication,
+    horizon: &Horizon,
+    commits: &Commits,
+    parts: &crate::commit::Records,
+) -> Result<(), Error> {
+    for group in replication.groups().filter(|group| replication.is_readable(*group)) {
+        load(replication.engine(), horizon, group)?;
+        parts.load(replication.engine(), group)?;
         let mark = replication.status(group).map(|it| it.mark).unwrap_or_default();
         if mark.newest > Timestamp::MIN {
             horizon.applied(group, mark.newest);
@@ -47,18 +72,16 @@ pub fn begin(replication: &Replication, horizon: &Horizon, commits: &Commits) {
             commits.begin(group, replication.hlc());
         }
     }
+    Ok(())
 }
 
-/// Loads the intent records from the engine. Call once, after opening and before the first batch is
-/// applied.
-///
-/// # Errors
-/// `XX001` for a record that does not decode.
-pub fn load(engine: &Engine, horizon: &Horizon) -> Result<(), Error> {
+/// Loads a group's intent records from the engine, while none of its entries are applied.
+fn load(engine: &Engine, horizon: &Horizon, group: GroupId) -> Result<(), Error> {
     let answer = |error: phantom_lsm::Error| Error::new(error.sqlstate(), error.to_string());
     let at = engine.snapshot();
-    let mut records =
-        engine.scan(&at, RECORDS, Span::default(), Direction::Forward).map_err(answer)?;
+    let (start, end) = records_span(group);
+    let span = Span { start: Some(&start), end: Some(&end) };
+    let mut records = engine.scan(&at, RECORDS, span, Direction::Forward).map_err(answer)?;
     while let Some((key, value)) = records.next().map_err(answer)? {
         let Some((group, at, fate)) = read_record(key, value) else {
             return Err(Error::new(sqlstate::DATA_CORRUPTED, "the record of intents is damaged"));

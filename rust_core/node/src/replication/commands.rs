@@ -174,7 +174,7 @@ impl Replication {
     /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
         let mut broken = self.machine.check();
-        for gid in self.machine.groups() {
+        for gid in self.marks.keys() {
             let first = self.log.bounds(phantom_log::Stream(gid.0)).first;
             let flushed = self.engine.flushed_position(gid.0);
             if first > flushed + 1 {
@@ -244,6 +244,7 @@ impl Drop for Replication {
     /// Stops the services. Unsynced state is left to recovery at the next start.
     fn drop(&mut self) {
         self.applier.close();
+        self.snapshots.worker.close();
         self.engine_worker.close();
         self.log.close();
     }

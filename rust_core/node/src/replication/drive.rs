@@ -2,17 +2,20 @@
 
 use std::sync::Arc;
 
-use phantom_base::{GroupId, LogIndex, Lsn, Nanos, NodeId, mutant};
+use phantom_base::{GroupId, LogIndex, Lsn, Nanos, NodeId, Term, mutant};
 use phantom_log::{Entry, Level, Record, Stream};
 use phantom_lsm::Engine;
-use phantom_raft::{Committed, LogRecord, Ready};
+use phantom_raft::{
+    Body, Committed, Event, LogRecord, MEMBERS_KIND, Message, Parcel, Position, Ready,
+};
 
 use super::clock::{ClockNews, encode_support};
 use super::error::Result;
-use super::formation::{encode_bound, encode_hard_state, group_slot, node_slot};
+use super::formation::{encode_bound, encode_hard_state, group_slot, mark_membership, node_slot};
 use super::log_view::LogView;
 use super::workers::apply::{Mark, Report};
 use super::{Effects, Replication};
+use crate::MEMBERS;
 use crate::link::{Link, STREAM_BULK, STREAM_CONTROL};
 use crate::runtime::Pool;
 
@@ -136,7 +139,8 @@ impl Replication {
                 Report::Applied { gid, mark } if self.marks.contains_key(&gid) => {
                     self.applied(now, gid, mark);
                 }
-                Report::Applied { .. } => {} // The group has gone.
+                Report::Applied { .. } => {} // The replica is being purged.
+                Report::Snapshot(report) => self.on_snapshot_report(now, report)?,
                 Report::Failed(error) => return Err(error),
             }
         }
@@ -197,7 +201,13 @@ impl Replication {
             self.watch.pushed(end);
             self.machine.pushed(end);
         }
-        for (peer, parcel) in messages {
+        for (peer, mut parcel) in messages {
+            if let Parcel::Group(Message { body: Body::TooFarBehind { released }, .. }) =
+                &mut parcel
+                && self.announced(peer) & MEMBERS == 0
+            {
+                released.term = Term(0);
+            }
             if let Some(link) = self.links.get_mut(&peer) {
                 link.send_parcel(&parcel);
             }
@@ -207,6 +217,10 @@ impl Replication {
         }
         self.pending.done.extend(done);
         self.pending.barriers.extend(barriers);
+        if events.iter().any(|it| matches!(it, Event::MembersChanged { gid: GroupId::SYSTEM, .. }))
+        {
+            self.follow_voters();
+        }
         self.pending.events.extend(events);
         Ok(true)
     }
@@ -214,7 +228,7 @@ impl Replication {
     /// Applies what was committed, at once if it can be, or has it applied.
     fn apply(&mut self, now: Nanos, range: Committed) -> Result<()> {
         let Committed { gid, first, .. } = range;
-        let stands = self.marks.get(&gid).map_or(LogIndex(0), |mark| mark.index);
+        let stands = self.applied_index(gid);
         let is_next = stands.next() == first && self.runtime.does_at_once();
         let mark = if is_next { self.applier.try_apply(range)? } else { None };
         match mark {
@@ -234,14 +248,17 @@ impl Replication {
 
     /// Pushes records in the machine's order: a term and a commit index must precede their entries.
     fn push_records(&self, records: &[LogRecord]) -> Result<Lsn> {
+        if records.iter().any(is_of_membership) {
+            mark_membership(&self.log, &self.formation)?;
+        }
         let encoded: Vec<_> = records.iter().flat_map(encode_record).collect();
         let queue: Vec<_> = encoded.iter().map(Encoded::as_record).collect();
         Ok(self.log.push(&queue)?)
     }
 
     /// Releases the entries that all members hold and that are flushed to tables. If the log is
-    /// over its size limit, entries are released even though a member lacks them, which leaves that
-    /// member too far behind. Returns whether a check was due.
+    /// over its size limit, entries are released even though a member lacks them, so that the
+    /// member needs a snapshot. Returns whether a check was due.
     fn release(&mut self, now: Nanos) -> Result<bool> {
         if now < self.next_release {
             return Ok(false);
@@ -254,12 +271,14 @@ impl Replication {
             // What fails here poisons the log, and the next look at it says so.
             self.runtime.submit(Pool::Background, Box::new(move || drop(reclaim(&engine))));
         }
-        let too_long = self.log.bytes() > self.log_bytes_max;
+        // Without the entries behind it, a large snapshot would be outdated when it ends.
+        let is_held = self.has_running_snapshot(now) && !self.disk().is_short();
+        let too_long = self.log.bytes() > self.log_bytes_max && !is_held;
         if too_long {
             self.engine.freeze();
             self.engine_worker.ring();
         }
-        let gids: Vec<GroupId> = self.machine.groups().collect();
+        let gids: Vec<GroupId> = self.marks.keys().copied().collect();
         for gid in gids {
             let stream = Stream(gid.0);
             let mut flushed = LogIndex(self.engine.flushed_position(gid.0));
@@ -315,11 +334,24 @@ fn reclaim(engine: &Engine) -> phantom_lsm::Result<()> {
     Ok(())
 }
 
+/// Whether older releases could not read a record.
+fn is_of_membership(record: &LogRecord) -> bool {
+    match record {
+        LogRecord::Append { entries, .. } => {
+            entries.iter().any(|entry| entry.data.first() == Some(&MEMBERS_KIND))
+        }
+        LogRecord::Installing { .. } | LogRecord::Installed { .. } => true,
+        LogRecord::State { .. } | LogRecord::Support(_) => false,
+    }
+}
+
 /// A record of the machine in the log's terms.
 enum Encoded<'a> {
     Support(Vec<u8>),
     State(Stream, Vec<u8>),
     Append(Stream, LogIndex, Vec<Entry<'a>>),
+    Release(Stream, Position),
+    Installing(Stream, bool),
 }
 
 impl Encoded<'_> {
@@ -332,6 +364,13 @@ impl Encoded<'_> {
             Self::Append(stream, first, entries) => {
                 Record::Append { stream: *stream, first: first.0, entries }
             }
+            Self::Release(stream, at) => {
+                Record::Release { stream: *stream, index: at.index.0, term: at.term.0 }
+            }
+            Self::Installing(stream, is_installing) => {
+                let bytes = if *is_installing { &[1] } else { &[0] };
+                Record::State { stream: *stream, slot: group_slot::INSTALLING, bytes }
+            }
         }
     }
 }
@@ -342,6 +381,13 @@ fn encode_record<'a>(record: &'a LogRecord) -> Vec<Encoded<'a>> {
         LogRecord::Support(state) => vec![Encoded::Support(encode_support(state))],
         LogRecord::State { gid, state } => {
             vec![Encoded::State(Stream(gid.0), encode_hard_state(state))]
+        }
+        LogRecord::Installing { gid } => vec![Encoded::Installing(Stream(gid.0), true)],
+        LogRecord::Installed { gid, at, truncates } => {
+            let stream = Stream(gid.0);
+            let truncation = truncates.then(|| Encoded::Append(stream, at.index, Vec::new()));
+            let end = [Encoded::Release(stream, *at), Encoded::Installing(stream, false)];
+            truncation.into_iter().chain(end).collect()
         }
         LogRecord::Append { gid, entries } => {
             let mut parts = Vec::new();

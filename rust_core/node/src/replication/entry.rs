@@ -5,6 +5,8 @@
 //! batch  txn id 16 B | count u32 | count x (table oid u32, descriptor version u32) | packed ops
 //! ```
 //!
+//! Entries that hold a member list have the same header; `phantom_raft` makes them.
+//!
 //! Little endian; the ops are `phantom_lsm`'s packed batch. Entries hold final bytes, so apply
 //! evaluates nothing. Local entries are valid by construction and a peer's are checked before they
 //! are logged, so an entry that fails to decode later means corruption.
@@ -13,6 +15,7 @@ use std::sync::Arc;
 
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_lsm::{Batch, Ops};
+use phantom_raft::{MEMBERS_KIND, MalformedMembers, Members};
 
 use crate::{INTENTS, SHARDS};
 use phantom_sql::catalog::Table;
@@ -87,6 +90,8 @@ pub enum Decoded<'a> {
     Noop,
     /// To be applied.
     Batch(BatchBody<'a>),
+    /// The group's new member list.
+    Members(Members),
 }
 
 /// The reason why an entry does not decode.
@@ -108,6 +113,9 @@ pub enum MalformedEntry {
     /// The operations of a batch do not decode.
     #[error("the operations of a batch are damaged")]
     Ops,
+    /// A member list does not decode.
+    #[error(transparent)]
+    Members(#[from] MalformedMembers),
 }
 
 /// An entry to propose. It is encoded once, and the same bytes are logged, sent and applied. Its
@@ -196,6 +204,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
     match kind {
         0 => Ok(Decoded::Noop),
         1..=3 => decode_batch(r.rest()).map(Decoded::Batch),
+        MEMBERS_KIND => Ok(Decoded::Members(Members::decode(r.rest())?)),
         _ => Err(MalformedEntry::Unknown { kind, flags, epoch }),
     }
 }
@@ -203,7 +212,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
 /// Checks an entry, including every operation.
 pub fn check_entry(bytes: &[u8]) -> Result<(), MalformedEntry> {
     match decode_entry(bytes)? {
-        Decoded::Noop => Ok(()),
+        Decoded::Noop | Decoded::Members(_) => Ok(()),
         Decoded::Batch(batch) if Ops::new(batch.ops).all(|op| op.is_ok()) => Ok(()),
         Decoded::Batch(_) => Err(MalformedEntry::Ops),
     }
@@ -255,8 +264,8 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(check_entry(&bytes[..cut]).is_ok(), cut == without_ops, "cut at {cut}");
         }
-        bytes[0] = 4;
-        assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { kind: 4, .. })));
+        bytes[0] = 9;
+        assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { kind: 9, .. })));
         bytes[0] = 1;
         bytes[1] = 1;
         assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { flags: 1, .. })));

@@ -35,6 +35,9 @@ pub enum Error {
     /// Durable state that contradicts itself.
     #[error("the data directory is damaged: {0}")]
     Damaged(String),
+    /// A snapshot cannot be read or installed. This ends its command, never the node.
+    #[error("the snapshot {0}")]
+    BadSnapshot(&'static str),
 }
 
 impl From<phantom_log::Error> for Error {
@@ -48,9 +51,10 @@ impl Error {
     pub fn sqlstate(&self) -> SqlState {
         match self {
             Self::Engine(error) => error.sqlstate(),
-            Self::NotFormed | Self::AlreadyFormed { .. } | Self::ForeignDirectory { .. } => {
-                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE
-            }
+            Self::NotFormed
+            | Self::BadSnapshot(_)
+            | Self::AlreadyFormed { .. }
+            | Self::ForeignDirectory { .. } => sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
             Self::BadFormation(_) => sqlstate::INVALID_PARAMETER_VALUE,
             Self::Damaged(_) => sqlstate::DATA_CORRUPTED,
         }
@@ -73,9 +77,21 @@ pub enum Refused {
         /// The features that are missing.
         missing: u64,
     },
-    /// A group with that id exists, or once existed, on this node.
-    #[error("{0} is the number of another group")]
-    Known(GroupId),
+    /// The group's previous replica on this node has not been purged yet.
+    #[error("the previous replica of {0} is still being purged")]
+    Purging(GroupId),
+    /// The caller's member list is invalid.
+    #[error(transparent)]
+    BadMembers(phantom_raft::MalformedMembers),
+    /// A chunk of a snapshot cannot be written.
+    #[error("the chunk {0}")]
+    BadChunk(&'static str),
+    /// A snapshot would use up the disk's reserve.
+    #[error("the disk has no space for a snapshot of about {bytes} bytes")]
+    NoSpaceForSnapshot {
+        /// Its estimated size.
+        bytes: u64,
+    },
     /// This node is no member of the group.
     #[error("this node is none of its members")]
     NoMember,
@@ -97,10 +113,13 @@ impl Refused {
     pub fn sqlstate(&self) -> SqlState {
         match self {
             Self::Raft(refused) => refused.sqlstate(),
+            Self::NoSpaceForSnapshot { .. } => sqlstate::DISK_FULL,
             Self::Starting => sqlstate::CANNOT_CONNECT_NOW,
-            Self::NotNamed { .. } | Self::Known(_) | Self::NoMember => {
-                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE
-            }
+            Self::NotNamed { .. }
+            | Self::Purging(_)
+            | Self::BadMembers(_)
+            | Self::BadChunk(_)
+            | Self::NoMember => sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
         }
     }
 }

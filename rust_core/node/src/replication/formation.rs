@@ -7,7 +7,7 @@
 //! ```text
 //! formation  version u16 | cluster u64 | node u32 | count u32 of member   (little endian)
 //! member     node u32 | name: u16 + UTF-8 | address: u16 + UTF-8
-//! group      count u16 of (node u32 | replica u32)     the stream's configuration slot
+//! group      see `groups/stored.rs`
 //! bootstrap  bytes of the control plane: what the members agreed on, for a member that missed it
 //! promises   see `clock/promises`
 //! bound      stamp u64 | slack in ms u64           of the clock; one release wrote no slack
@@ -21,7 +21,7 @@ use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Clock, GroupId, LogIndex, Nanos, NodeId, ReplicaId, Set, Term, Timestamp};
 use phantom_log::{Level, Log, Record, Stream};
 use phantom_lsm::{Engine, EngineOptions};
-use phantom_raft::{HardState, Member};
+use phantom_raft::{HardState, Members};
 use phantom_vfs::Vfs;
 
 use super::clock::Bound;
@@ -44,14 +44,18 @@ pub mod node_slot {
     pub const FEATURES: u64 = 6;
     /// The list of nodes.
     pub const PEERS: u64 = 7;
+    /// The last replica dropped of each group.
+    pub const DROPPED: u64 = 8;
 }
 
 /// `state` slots of a group's stream.
 pub mod group_slot {
     /// Term, vote, commit.
     pub const HARD_STATE: u16 = 0;
-    /// The members.
+    /// The member list for which the replica was made.
     pub const CONFIGURATION: u16 = 1;
+    /// Whether a snapshot is being installed.
+    pub const INSTALLING: u16 = 2;
 }
 
 /// The release that wrote version 1 knew no promises and would vote in breach of them, so it must
@@ -159,13 +163,10 @@ impl Formation {
         Ok(formation)
     }
 
-    /// The replicas of each first group, in the order of their numbers.
-    pub(super) fn replicas(&self) -> Vec<Member> {
-        let number = |(i, member): (usize, &FormedMember)| Member {
-            node: member.node,
-            replica: ReplicaId(i as u32 + 1),
-        };
-        self.members.iter().enumerate().map(number).collect()
+    /// The member list with which the first groups begin.
+    pub(super) fn founders(&self) -> Members {
+        let nodes: Vec<NodeId> = self.members.iter().map(|member| member.node).collect();
+        Members::founding(&nodes, &[])
     }
 }
 
@@ -219,7 +220,7 @@ pub fn form_with_peers(
         let same = formed == *formation;
         return if same { Ok(()) } else { Err(Error::AlreadyFormed { cluster: formed.cluster }) };
     }
-    let configuration = encode_configuration(&formation.replicas());
+    let configuration = formation.founders().encode();
     let peers = peers.map(Peers::encode);
     let encoded = formation.encode_as(if peers.is_some() { VERSION_MEMBERSHIP } else { VERSION });
     let mut records: Vec<Record<'_>> = FIRST_GROUPS
@@ -272,40 +273,6 @@ fn raise_version(log: &Log, formation: &Formation, version: u16) -> Result<()> {
     Ok(())
 }
 
-pub fn encode_configuration(members: &[Member]) -> Vec<u8> {
-    let mut bytes = (members.len() as u16).to_le_bytes().to_vec();
-    for member in members {
-        bytes.extend_from_slice(&member.node.0.to_le_bytes());
-        bytes.extend_from_slice(&member.replica.0.to_le_bytes());
-    }
-    bytes
-}
-
-/// The groups of a log with their members and states.
-pub fn read_groups(log: &Log) -> Result<Vec<(GroupId, Vec<Member>, HardState)>> {
-    let mut groups = Vec::new();
-    for stream in log.streams() {
-        let damaged = |what: &str| Error::Damaged(format!("{} of stream {}", what, stream.0));
-        let slot = log.state(stream, group_slot::CONFIGURATION);
-        let bytes = slot.ok_or_else(|| damaged("no configuration"))?;
-        let members = decode_configuration(&bytes).map_err(|_| damaged("the configuration"))?;
-        let hard = match log.state(stream, group_slot::HARD_STATE) {
-            Some(bytes) => decode_hard_state(&bytes).map_err(|_| damaged("the state"))?,
-            None => HardState::default(),
-        };
-        groups.push((GroupId(stream.0), members, hard));
-    }
-    Ok(groups)
-}
-
-fn decode_configuration(bytes: &[u8]) -> std::result::Result<Vec<Member>, Truncated> {
-    let mut r = Reader::new(bytes);
-    let count = r.u16()?;
-    let member =
-        |r: &mut Reader<'_>| Ok(Member { node: NodeId(r.u32()?), replica: ReplicaId(r.u32()?) });
-    (0..count).map(|_| member(&mut r)).collect()
-}
-
 /// Encodes the clock's bound.
 pub fn encode_bound(bound: Bound) -> [u8; 16] {
     let numbers = u128::from(bound.slack_ms) << 64 | u128::from(bound.at.0);
@@ -335,7 +302,7 @@ pub fn encode_hard_state(state: &HardState) -> Vec<u8> {
     bytes
 }
 
-fn decode_hard_state(bytes: &[u8]) -> std::result::Result<HardState, Truncated> {
+pub fn decode_hard_state(bytes: &[u8]) -> std::result::Result<HardState, Truncated> {
     let mut r = Reader::new(bytes);
     Ok(HardState {
         term: Term(r.u64()?),

@@ -19,6 +19,8 @@
 //! - `Settings::observer` receives every applied batch. Batches flushed before a restart are not
 //!   repeated: read their state from the engine between `open` and the first `poll`.
 //! - On a full disk (`free_space`), proposals are refused and leadership is transferred.
+//! - Replicas are made, changed and dropped by the commands in `groups`, and brought up to date by
+//!   those in `snapshots`.
 //! - `tick_hlc` issues timestamps. `None` means that the clock's bound is not durable yet: retry
 //!   after `poll`.
 //!
@@ -42,6 +44,7 @@ mod groups;
 mod log_view;
 mod peers;
 mod routes;
+mod snapshots;
 mod syncs;
 mod workers;
 
@@ -49,25 +52,31 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::bytes::Reader;
-use phantom_base::{Clock, GroupId, Lsn, Map, Nanos, NodeId, Random};
+use phantom_base::{Clock, GroupId, Lsn, Map, Nanos, NodeId, Random, Set, Timestamp};
 use phantom_log::{Level, Log, Record};
 use phantom_lsm::{Engine, EngineOptions};
-use phantom_raft::{BarrierAnswer, Done, Event, GroupStatus, Identity, Limits, Machine, Network};
+use phantom_raft::{
+    BarrierAnswer, Done, Event, GroupStatus, Identity, Limits, Machine, Network, Token,
+};
 use phantom_vfs::Vfs;
 
 pub use clock::ClockNews;
 pub use error::{Error, Refused, Result};
 pub use formation::{Formation, FormedMember, form, form_with_peers};
 pub use free_space::DiskReport;
+pub use groups::stored::records_span;
 pub use peers::{Peer, Peers, Received, refuse_unnamed};
-pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer};
+pub use snapshots::{Progress, SnapshotReply, SnapshotRequest};
+pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer, Replaced};
 
 use clock::{Stamps, read_support};
 use entry::NewEntry;
 use formation::{node_slot, read_bound, read_formation, renew_formation};
 use free_space::SpaceWatch;
-use groups::restore_groups;
+use groups::stored::{self, Dropped, Found};
 use peers::{Features, read_features};
+use snapshots::Snapshots;
+use snapshots::worker::Worker;
 use syncs::SyncWatch;
 use workers::apply::{Applier, Report};
 use workers::{EngineWorker, LogWorker};
@@ -98,6 +107,8 @@ pub struct Settings {
     pub release_entries: u64,
     /// The limit in bytes of each send queue, and of received messages that were not taken yet.
     pub queue_bytes_max: usize,
+    /// The size of a snapshot's chunks in bytes.
+    pub chunk_bytes: usize,
     /// The number of cores, which determines the number of flush and compaction workers.
     pub cores: usize,
     /// Receives every applied batch.
@@ -116,6 +127,7 @@ impl Default for Settings {
             disk_reserve: None,
             release_entries: 1_024,
             queue_bytes_max: 32 << 20,
+            chunk_bytes: 512 << 10,
             cores: 2,
             observer: Box::new(NoObserver),
         }
@@ -133,6 +145,8 @@ pub struct Effects {
     pub barriers: Vec<BarrierAnswer>,
     /// Requests, replies and control messages of peers, in order per link.
     pub received: Vec<Received>,
+    /// Snapshot commands that ended. An error here is not fatal.
+    pub snapshots: Vec<(Token, Result<SnapshotReply>)>,
     /// Raft events.
     pub events: Vec<Event>,
     /// The disk's state, if its free space level changed.
@@ -147,8 +161,9 @@ pub struct Effects {
 
 impl Effects {
     fn has_any(&self) -> bool {
-        let Self { done, barriers, received, events, disk, clock, .. } = self;
-        let told = disk.is_some() || !(events.is_empty() && clock.is_empty());
+        let Self { done, barriers, received, snapshots, events, disk, clock, .. } = self;
+        let told =
+            disk.is_some() || !(events.is_empty() && clock.is_empty() && snapshots.is_empty());
         told || !(done.is_empty() && barriers.is_empty() && received.is_empty())
     }
 }
@@ -160,6 +175,10 @@ pub struct Status {
     pub group: GroupStatus,
     /// How far the hash goes, and the hash: equal on replicas at equal index.
     pub mark: Mark,
+    /// How much of a snapshot this replica has installed.
+    pub installed: Progress,
+    /// How much of their snapshots other nodes were sent from here.
+    pub sent: Vec<(NodeId, Progress)>,
 }
 
 /// A node's replicas. One per node, used by one thread.
@@ -181,7 +200,14 @@ pub struct Replication {
     /// Only a waker: the durable position is read from the log itself.
     log_moved: Mailbox<()>,
     reports: Mailbox<Report>,
+    /// The applied marks of the readable replicas.
     marks: Map<GroupId, Mark>,
+    /// Their floors.
+    floors: Map<GroupId, Timestamp>,
+    /// The groups for `take_replaced`.
+    replaced: Set<GroupId>,
+    dropped: Dropped,
+    snapshots: Snapshots,
     routes: Routes,
     pending: Effects,
     received_bytes: usize,
@@ -211,7 +237,7 @@ impl Replication {
     pub fn open(
         fs: Arc<dyn Vfs>,
         dir: &Path,
-        settings: Settings,
+        mut settings: Settings,
         runtime: Arc<Runtime>,
         clock: Arc<dyn Clock>,
         random: Box<dyn Random>,
@@ -231,21 +257,15 @@ impl Replication {
         let support = read_support(&log)?;
         let features = read_features(&log)?;
         let mut machine = Machine::new(identity, settings.limits, &support, noop, random);
-        let marks = restore_groups(&mut machine, &engine, formation.node, &*clock)?;
-
-        let kept = marks.iter().map(|(gid, mark)| (phantom_log::Stream(gid.0), mark.index.next()));
-        let replayed_bytes = kept.map(|(stream, from)| log.entry_bytes(stream, from.0)).sum();
+        let Found { marks, floors, dropped, unpurged, replayed_bytes } =
+            stored::restore(&mut machine, &engine, formation.node, clock.monotonic_ns())?;
 
         let (log_moved, reports) = (runtime.mailbox(), runtime.mailbox());
-        let observer = settings.observer;
+        runtime.serve("log", 1, Arc::new(LogWorker::new(Arc::clone(&log), log_moved.clone())));
+        let observer = std::mem::replace(&mut settings.observer, Box::new(NoObserver));
         let applier = Applier::new(engine.clone(), reports.clone(), marks.clone(), observer);
         let applier = Arc::new(applier);
-        let engine_worker = Arc::new(EngineWorker::new(Arc::clone(&engine)));
-        let log_worker = LogWorker::new(Arc::clone(&log), log_moved.clone());
-        runtime.serve("log", 1, Arc::new(log_worker));
-        runtime.serve("apply", 1, Arc::clone(&applier) as _);
-        let engine_threads = 1 + (settings.cores / 2).clamp(1, 4);
-        runtime.serve("flush", engine_threads, Arc::clone(&engine_worker) as _);
+        let (engine_worker, snapshots) = serve(&runtime, &settings, &engine, &applier, &reports);
 
         let mut opened = Self {
             peers: Peers::read(&log, &formation)?,
@@ -265,6 +285,10 @@ impl Replication {
             log_moved,
             reports,
             marks,
+            floors,
+            replaced: Set::new(),
+            dropped,
+            snapshots,
             routes: Routes::default(),
             pending: Effects::default(),
             received_bytes: 0,
@@ -282,13 +306,42 @@ impl Replication {
             has_more: false,
             failed: None,
         };
-        opened.add_links();
-        opened.follow_voters();
-        if opened.disk().is_short() {
-            opened.space_changed();
-        }
+        opened.resume(&unpurged);
         Ok(opened)
     }
+
+    /// Acts on the stored state, once everything is open.
+    fn resume(&mut self, unpurged: &[GroupId]) {
+        self.add_links();
+        self.follow_voters();
+        self.sideline();
+        self.replaced.extend(self.machine.groups());
+        for gid in unpurged {
+            self.clear(*gid, None);
+        }
+        if self.disk().is_short() {
+            self.space_changed();
+        }
+    }
+}
+
+/// Starts the workers that write to the engine.
+fn serve(
+    runtime: &Runtime,
+    settings: &Settings,
+    engine: &Arc<Engine>,
+    applier: &Arc<Applier>,
+    reports: &Mailbox<Report>,
+) -> (Arc<EngineWorker>, Snapshots) {
+    let engine_worker = Arc::new(EngineWorker::new(Arc::clone(engine)));
+    runtime.serve("apply", 1, Arc::clone(applier) as _);
+    let engine_threads = 1 + (settings.cores / 2).clamp(1, 4);
+    runtime.serve("flush", engine_threads, Arc::clone(&engine_worker) as _);
+    let storage = (Arc::clone(engine), Arc::clone(&engine_worker));
+    let worker = Worker::new(storage, Arc::clone(applier), reports.clone(), settings.chunk_bytes);
+    let worker = Arc::new(worker);
+    runtime.serve("snapshots", 1, Arc::clone(&worker) as _);
+    (engine_worker, Snapshots::new(worker))
 }
 
 /// Opens the engine of a directory that was formed; makes none.

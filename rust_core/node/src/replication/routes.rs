@@ -77,16 +77,6 @@ impl Routes {
 }
 
 impl Replication {
-    /// Whether this node has a replica of a group that may be read.
-    pub fn is_readable(&self, group: GroupId) -> bool {
-        self.marks.contains_key(&group)
-    }
-
-    /// The voters of a group, by the local replica's newest list.
-    pub fn voters(&self, _group: GroupId) -> Vec<NodeId> {
-        self.formation.members.iter().map(|member| member.node).collect()
-    }
-
     /// The announced routes.
     pub fn routes(&self) -> &Routes {
         &self.routes

@@ -1,7 +1,7 @@
 //! Read barriers by read-index rounds (Raft thesis 6.4).
 //!
 //! Once an entry of its own term is committed, a leader knows that its commit index is the
-//! newest. It then asks all members to confirm its leadership, under a context that was never
+//! newest. It then asks all voters to confirm its leadership, under a context that was never
 //! used before (reuse caused stale reads in etcd#20418). Confirmation by a majority proves that
 //! no newer leader had committed anything when the round began. All waiting barriers share a
 //! round, and a confirmation also counts for earlier rounds.
@@ -14,7 +14,6 @@ use std::collections::VecDeque;
 use phantom_base::{LogIndex, Nanos, ReplicaId, Set, Term, Timestamp, mark, mutant};
 
 use super::{Context, Group};
-use crate::quorum::majority;
 use crate::{BarrierAnswer, BarrierOutcome, Body, Refused, Token};
 
 /// A requester that waits for a round.
@@ -72,7 +71,7 @@ impl Barriers {
 impl Group {
     /// Asks for a barrier; the answer comes with `token`.
     pub fn barrier(&mut self, token: Token, cx: &mut Context<'_>) -> Result<(), Refused> {
-        if self.leader.is_none() {
+        if self.leader.is_none() || self.is_installing {
             return Err(self.not_leader());
         }
         if self.barriers.tokens >= cx.limits.tokens_max {
@@ -112,7 +111,7 @@ impl Group {
             let yes = [self.me.replica].into();
             let round = Round { context, index: self.commit, stamp, waiters, yes };
             self.barriers.rounds.push_back(round);
-            self.broadcast(self.term, &Body::Round { context }, cx);
+            self.send_to_voters(self.term, &Body::Round { context }, cx);
             self.close_rounds(cx);
         } else if let Some(leader) = self.leader {
             let request = cx.fresh_context();
@@ -156,9 +155,16 @@ impl Group {
         }
     }
 
-    fn close_rounds(&mut self, cx: &mut Context<'_>) {
-        let needed = majority(self.members.len());
-        while self.barriers.rounds.front().is_some_and(|round| round.yes.len() >= needed) {
+    /// Whether a majority of the voters in force has confirmed the round. A replica that has lost
+    /// its vote since its answer no longer counts.
+    fn is_confirmed(&self, round: &Round) -> bool {
+        let counts_all = mutant!("learner_confirms_a_round");
+        let yes = if counts_all { round.yes.len() } else { self.count_voters(&round.yes) };
+        yes >= self.quorum()
+    }
+
+    pub(super) fn close_rounds(&mut self, cx: &mut Context<'_>) {
+        while self.barriers.rounds.front().is_some_and(|round| self.is_confirmed(round)) {
             let round = self.barriers.rounds.pop_front().expect("just seen");
             for waiter in round.waiters {
                 self.confirm(waiter, round.index, round.stamp, cx);
@@ -247,7 +253,7 @@ impl Group {
     /// context is safe: any confirmation of it was sent after the round began.
     pub(super) fn repeat_round(&mut self, cx: &mut Context<'_>) {
         let Some(round) = self.barriers.rounds.back() else { return };
-        for member in self.others().filter(|member| !round.yes.contains(&member.replica)) {
+        for member in self.other_voters().filter(|member| !round.yes.contains(&member.replica)) {
             self.send(member.replica, self.term, Body::Round { context: round.context }, cx);
         }
     }

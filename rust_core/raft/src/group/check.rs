@@ -26,6 +26,8 @@ impl Group {
                 must(self.leader == Some(self.me.replica), "a leader knows itself");
                 must(self.vote == Some(self.me.replica), "a leader voted for itself");
                 must(last.term == self.term, "a leader has an entry of its term");
+                must(self.members().has_vote(self.me.replica), "a leader is a voter");
+                must(!self.is_installing, "a leader installs no snapshot");
                 let ahead = |index: LogIndex| index > last.index;
                 for follower in &leader.followers {
                     must(!ahead(follower.matched), "nobody matches more than there is");

@@ -5,11 +5,10 @@
 //! required to win: a leader that lost its term in a crash could otherwise lead the same term
 //! twice.
 
-use phantom_base::{LogIndex, ReplicaId, Term, mark};
+use phantom_base::{ReplicaId, Term, mark};
 
 use super::{Context, Group, Role, Votes};
 use crate::machine::Act;
-use crate::quorum::majority;
 use crate::{Body, ElectionCause, Event, LeadershipTransfer, LostWhy, Position, Refused};
 
 impl Group {
@@ -25,9 +24,7 @@ impl Group {
         if self.is_leader() {
             return Err(Refused::Leads);
         }
-        if self.too_far_behind {
-            return Err(Refused::TooFarBehind);
-        }
+        self.check_may_stand(cx)?;
         if self.hears_leader(cx) || self.bound_to(cx).is_some() {
             return Err(Refused::SupportsLeader);
         }
@@ -38,11 +35,11 @@ impl Group {
         cx.out.elections.count(cause.unwrap_or(known));
         self.leave_leader(cx);
         self.reset_deadline(cx);
-        if prevote && self.members.len() > 1 {
+        if prevote && !self.is_alone() {
             let granted = [self.me.replica].into();
             self.role = Role::PreCandidate(Votes { granted, ..Votes::default() });
             let last = self.log.last_position();
-            self.broadcast(self.term.next(), &Body::PreVote { last }, cx);
+            self.send_to_voters(self.term.next(), &Body::PreVote { last }, cx);
         } else {
             self.stand(cx);
         }
@@ -65,7 +62,7 @@ impl Group {
         let last = self.log.last_position();
         let is_transfer_target = self.permit.term.next() == self.term;
         let permit = if is_transfer_target { self.permit } else { LeadershipTransfer::default() };
-        self.broadcast(self.term, &Body::Vote { last, permit }, cx);
+        self.send_to_voters(self.term, &Body::Vote { last, permit }, cx);
     }
 
     /// The own vote for `term` is durable: now it counts.
@@ -79,15 +76,15 @@ impl Group {
     }
 
     fn count_votes(&mut self, cx: &mut Context<'_>) {
-        let needed = majority(self.members.len());
+        let (voters, needed) = (self.members().voters.len(), self.quorum());
         let (Role::Candidate(votes) | Role::PreCandidate(votes)) = &self.role else { return };
         let has_own = votes.granted.contains(&self.me.replica);
-        if votes.granted.len() >= needed && has_own {
+        if self.count_voters(&votes.granted) >= needed && has_own {
             match &self.role {
                 Role::PreCandidate(_) => self.stand(cx),
                 _ => self.become_leader(cx),
             }
-        } else if self.members.len() - votes.refused.len() < needed {
+        } else if voters - self.count_voters(&votes.refused) < needed {
             self.role = Role::Follower;
         }
     }
@@ -161,12 +158,10 @@ impl Group {
         }
     }
 
-    pub(super) fn on_pre_vote_refused(&mut self, from: ReplicaId) {
+    pub(super) fn on_pre_vote_refused(&mut self, from: ReplicaId, cx: &mut Context<'_>) {
         if let Role::PreCandidate(votes) = &mut self.role {
             votes.refused.insert(from);
-            if self.members.len() - votes.refused.len() < majority(self.members.len()) {
-                self.role = Role::Follower;
-            }
+            self.count_votes(cx);
         }
     }
 
@@ -260,7 +255,7 @@ impl Group {
             self.ask_the_silent(leader, cx);
             return false;
         }
-        !self.too_far_behind
+        self.check_may_stand(cx).is_ok()
     }
 
     pub(super) fn reset_deadline(&mut self, cx: &mut Context<'_>) {
@@ -288,14 +283,6 @@ impl Group {
             self.fail_barriers(self.not_leader(), cx);
             self.deadline = cx.now;
             self.hastened = Some(ElectionCause::Resignation);
-        }
-    }
-
-    pub(super) fn on_too_far_behind(&mut self, first: LogIndex, cx: &mut Context<'_>) {
-        if !self.too_far_behind {
-            self.too_far_behind = true;
-            let (gid, node) = (self.gid, self.me.node);
-            cx.out.events.push(Event::MemberTooFarBehind { gid, node, first });
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The follower's handling of appends, commit indexes and heartbeat lines (Raft thesis 3.5).
 
-use phantom_base::{LogIndex, ReplicaId, mark};
+use phantom_base::{LogIndex, ReplicaId, mark, mutant};
 
 use super::{Context, Group};
 use crate::machine::Act;
@@ -17,6 +17,10 @@ impl Group {
         entries: &[Entry],
         cx: &mut Context<'_>,
     ) {
+        if self.is_installing && !mutant!("installing_replica_appends") {
+            mark!("append_dropped_during_an_install");
+            return;
+        }
         if prev.index < self.commit {
             // A stale append: it starts below the commit index.
             mark!("append_below_commit");
@@ -41,7 +45,7 @@ impl Group {
             self.append(news, commit, cx);
         }
         self.commit = commit;
-        self.too_far_behind = false;
+        self.lacks = None;
         let epoch = self.told_epoch(from, true, cx);
         self.answer(from, Body::Accepted { matched, epoch }, cx);
     }
@@ -66,6 +70,7 @@ impl Group {
         cx.out.record(LogRecord::Append { gid: self.gid, entries: entries.to_vec() });
         self.needs = cx.out.batch;
         cx.out.hold(self.needs, Act::Durable { gid: self.gid, upto: tail.position() });
+        self.on_entries(entries, cx);
     }
 
     /// Advances the commit index to the one that the leader reported.
@@ -99,8 +104,7 @@ impl Group {
         line: &Line,
         cx: &mut Context<'_>,
     ) -> Result<Option<LineAnswer>, Contradiction> {
-        let stranger = self.member_of(line.from).is_none_or(|member| member.node != from);
-        if stranger || line.to != self.me.replica {
+        if !self.is_addressed(from, line.from, line.to) {
             mark!("message_of_another_replica_dropped");
             return Ok(None);
         }
@@ -111,7 +115,7 @@ impl Group {
         if line.term == self.term {
             self.follow(line.from, cx);
             self.learn_commit(line.commit);
-            self.all_have = self.all_have.max(line.all_have);
+            self.all_have = self.all_have.max(self.under_this_list(line.all_have));
         }
         Ok(Some(LineAnswer {
             gid: self.gid,

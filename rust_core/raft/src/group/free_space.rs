@@ -6,11 +6,10 @@
 //! existing entries go to all members. The reserve is large enough for them, and a term's first
 //! entry must commit before any read.
 
-use phantom_base::Nanos;
+use phantom_base::mutant;
 
 use super::{Context, Group, Role};
 use crate::progress::{Progress, State};
-use crate::quorum::majority;
 use crate::{Entries, FreeSpace};
 
 impl Group {
@@ -21,14 +20,11 @@ impl Group {
         self.heard_of(cx).filter(|f| !f.is_short_of_space())
     }
 
-    /// The followers heard within an election timeout; a new leader counts all as just heard.
+    /// The other voters that were heard within an election timeout.
     fn heard_of<'a>(&'a self, cx: &Context<'_>) -> impl Iterator<Item = &'a Progress> + use<'a> {
-        let (now, patience): (Nanos, Nanos) = (cx.now, cx.limits.election_min_ns);
-        let followers = match &self.role {
-            Role::Leader(leader) => leader.followers.as_slice(),
-            _ => &[],
-        };
-        followers.iter().filter(move |f| now.saturating_sub(f.heard_at) < patience)
+        let (now, limits) = (cx.now, *cx.limits);
+        let counts = |f: &Progress| f.is_voter || mutant!("learner_stands_in_for_a_voter");
+        self.followers().iter().filter(move |f| counts(f) && f.is_heard(now, &limits))
     }
 
     /// Whether a responsive member has not yet reported its free space in this term. This lasts a
@@ -40,14 +36,14 @@ impl Group {
     /// Whether entries can commit without the members that are low on space. The leader always
     /// counts, because its log already holds them.
     pub(super) fn can_spare_the_short(&self, cx: &Context<'_>) -> bool {
-        1 + self.with_space(cx).count() >= majority(self.members.len())
+        1 + self.with_space(cx).count() >= self.quorum()
     }
 
     /// Whether this node and a majority have space for proposals. Silence alone does not make a
     /// majority full.
     pub(super) fn has_space(&self, cx: &Context<'_>) -> bool {
         let Role::Leader(leader) = &self.role else { return true };
-        let any_is_short = leader.followers.iter().any(Progress::is_short_of_space);
+        let any_is_short = leader.followers.iter().any(|f| f.is_voter && f.is_short_of_space());
         cx.free_space == FreeSpace::Enough && (!any_is_short || self.can_spare_the_short(cx))
     }
 
@@ -60,7 +56,7 @@ impl Group {
             Some(FreeSpace::Scarce | FreeSpace::None) | None => false,
         };
         let takers = 1 + self.heard_of(cx).filter(takes_it).count();
-        cx.free_space >= FreeSpace::Short && takers >= majority(self.members.len())
+        cx.free_space >= FreeSpace::Short && takers >= self.quorum()
     }
 
     /// Probes a member that is low on space, so that it learns the commit index for its entries. If

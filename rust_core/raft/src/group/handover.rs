@@ -101,7 +101,7 @@ impl Group {
         self.heard_at = None;
         self.reset_deadline(cx);
         // A target whose clock is behind `served` waits for its election timer.
-        let may_stand = !self.too_far_behind && self.bound_to(cx).is_none();
+        let may_stand = self.check_may_stand(cx).is_ok() && self.bound_to(cx).is_none();
         if transfer_target == self.me.replica && may_stand {
             self.permit = LeadershipTransfer { term: self.term, served };
             cx.out.elections.count(ElectionCause::Handover);

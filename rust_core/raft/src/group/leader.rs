@@ -9,7 +9,8 @@ use super::{Context, Group, Role};
 use crate::progress::{Progress, State};
 use crate::quorum;
 use crate::{
-    Body, Entries, Entry, Event, FreeSpace, Line, LineAnswer, LostWhy, Position, Refused, Token,
+    Body, Entries, Entry, Event, FreeSpace, Line, LineAnswer, LostWhy, Member, Position, Refused,
+    Token,
 };
 
 /// State that only a leader has.
@@ -29,7 +30,7 @@ pub struct Leader {
     pub(super) leaving_since: Option<Nanos>,
     /// The transfer target; `NONE` means the first member to catch up.
     pub(super) transfer_target: NodeId,
-    /// The latest known end of a majority's support. It never decreases.
+    /// The latest known end of a majority's support. Only a change of members resets it.
     pub(super) expiry: Timestamp,
 }
 
@@ -38,19 +39,30 @@ impl Leader {
         self.uncommitted_bytes
     }
 
-    fn follower(&mut self, replica: ReplicaId) -> Option<&mut Progress> {
+    pub(super) fn follower(&mut self, replica: ReplicaId) -> Option<&mut Progress> {
         self.followers.iter_mut().find(|f| f.member.replica == replica)
     }
 }
 
 impl Group {
+    /// The progress of all other members; none unless this replica leads.
+    pub(super) fn followers(&self) -> &[Progress] {
+        match &self.role {
+            Role::Leader(leader) => &leader.followers,
+            _ => &[],
+        }
+    }
+
     pub(super) fn become_leader(&mut self, cx: &mut Context<'_>) {
         assert_eq!(self.vote, Some(self.me.replica), "{}: a leader voted for itself", self.gid);
         let next = self.log.last().next();
         // Every member has the entries up to `all_have`, so a stale rejection must not move the
         // probe below it, where entries may be released.
         let all_have = self.all_have();
-        let progress = |member| Progress::new(member, all_have, next, cx.now);
+        let progress = |member: Member| Progress {
+            is_voter: self.members().has_vote(member.replica),
+            ..Progress::new(member, all_have, next, cx.now)
+        };
         let followers = self.others().map(progress).collect();
         self.fortified = None; // Its own majority has passed what was promised to others.
         self.leader = Some(self.me.replica);
@@ -70,7 +82,7 @@ impl Group {
         self.append_own(Arc::clone(cx.noop), cx);
     }
 
-    fn append_own(&mut self, data: Arc<[u8]>, cx: &mut Context<'_>) -> LogIndex {
+    pub(super) fn append_own(&mut self, data: Arc<[u8]>, cx: &mut Context<'_>) -> LogIndex {
         let index = self.log.last().next();
         let bytes = data.len();
         self.append(&[Entry { index, term: self.term, data }], self.commit, cx);
@@ -121,12 +133,15 @@ impl Group {
         epoch: u64,
         cx: &mut Context<'_>,
     ) {
-        let last = self.log.last();
+        let (released, last) = (self.log.released().index, self.log.last());
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(follower) = leader.follower(from) else { return };
         assert!(matched <= last, "{from} matches {matched}, the log ends at {last}");
         follower.heard_at = cx.now;
         follower.epoch = follower.epoch.max(epoch);
+        if follower.state == State::TooFarBehind && matched >= released {
+            follower.probe();
+        }
         let news = follower.accepted(matched, cx.now);
         leader.unsent = true;
         if news {
@@ -158,15 +173,21 @@ impl Group {
     /// as it is synced. Entries of older terms commit only along with one of this term.
     pub(super) fn advance_commit(&mut self, cx: &mut Context<'_>) {
         let durable = self.log.durable();
-        let Role::Leader(leader) = &mut self.role else { return };
-        let mut matched: Vec<LogIndex> = leader.followers.iter().map(|f| f.matched).collect();
+        let Role::Leader(leader) = &self.role else { return };
+        let voters = leader.followers.iter().filter(|f| f.is_voter || mutant!("learner_commits"));
+        let mut matched: Vec<LogIndex> = voters.map(|f| f.matched).collect();
         matched.push(durable);
         let reached = quorum::reached(&mut matched);
         let counts = reached >= leader.term_start || mutant!("older_term_committed_by_count");
-        if !counts || reached <= self.commit {
-            return;
+        if counts && reached > self.commit {
+            self.commit_up_to(reached, cx);
         }
+    }
+
+    /// Advances the commit index to an entry of the log that is known to be committed.
+    pub(super) fn commit_up_to(&mut self, reached: LogIndex, cx: &mut Context<'_>) {
         self.commit = reached;
+        let Role::Leader(leader) = &mut self.role else { return };
         leader.unsent = true;
         while leader.uncommitted.front().is_some_and(|(index, _)| *index <= reached) {
             let (_, bytes) = leader.uncommitted.pop_front().expect("just seen");
@@ -211,7 +232,7 @@ impl Group {
         let mut lags = false;
         for follower in &mut followers {
             if follower.is_short_of_space() {
-                self.send_to_the_short(follower, needs_all, entries, cx);
+                self.send_to_the_short(follower, needs_all && follower.is_voter, entries, cx);
             } else {
                 while self.send_append(follower, Some(entries), cx) {}
             }
@@ -246,7 +267,9 @@ impl Group {
         cx: &mut Context<'_>,
     ) -> bool {
         let probing = matches!(follower.state, State::Probe { .. });
-        let nothing_new = follower.next > self.log.last();
+        let gets_all = follower.is_voter || mutant!("learner_sent_uncommitted_entries");
+        let end = if gets_all { self.log.last() } else { self.commit };
+        let nothing_new = follower.next > end;
         if !follower.may_send(cx.now, cx.limits) || (nothing_new && !probing) {
             return false;
         }
@@ -255,8 +278,8 @@ impl Group {
         let Some(prev_term) = self.log.term_at(prev) else {
             mark!("member_too_far_behind");
             let (gid, first) = (self.gid, self.log.first());
-            follower.state = State::TooFarBehind;
-            self.send(to, self.term, Body::TooFarBehind { first }, cx);
+            (follower.state, follower.told_at) = (State::TooFarBehind, cx.now);
+            self.send(to, self.term, Body::TooFarBehind { released: self.log.released() }, cx);
             let node = follower.member.node;
             cx.out.events.push(Event::MemberTooFarBehind { gid, node, first });
             return false;
@@ -264,6 +287,7 @@ impl Group {
         let mut entries = Vec::new();
         if let Some(source) = source.filter(|_| !nothing_new) {
             entries = self.log.read(self.gid, follower.next, cx.limits.append_bytes, source);
+            entries.retain(|entry| entry.index <= end);
             if entries.is_empty() && !probing {
                 return false; // The log cannot give them now; a heartbeat's answer tries again.
             }
@@ -309,8 +333,7 @@ impl Group {
         free_space: FreeSpace,
         cx: &mut Context<'_>,
     ) {
-        let stranger = self.member_of(line.from).is_none_or(|member| member.node != from);
-        if stranger || line.to != self.me.replica {
+        if !self.is_addressed(from, line.from, line.to) {
             return;
         }
         if line.term > self.term {
@@ -329,6 +352,7 @@ impl Group {
         follower.free_space = Some(free_space);
         follower.suspect_loss(cx.now, cx.limits);
         leader.unsent = true;
+        self.repeat_too_far_behind(line.from, cx);
     }
 
     /// Records contact with a follower whose node confirmed the heartbeat's sum. Returns whether
@@ -356,7 +380,9 @@ impl Group {
     pub(super) fn tick_leader(&mut self, cx: &mut Context<'_>) {
         self.update_all_have();
         let Role::Leader(leader) = &mut self.role else { return };
-        let mut heard: Vec<Nanos> = leader.followers.iter().map(|f| f.heard_at).collect();
+        let counts = |f: &&Progress| f.is_voter || mutant!("learner_keeps_a_leader_alive");
+        let mut heard: Vec<Nanos> =
+            leader.followers.iter().filter(counts).map(|f| f.heard_at).collect();
         heard.push(cx.now);
         let quorum_heard = quorum::reached(&mut heard);
         if cx.now.saturating_sub(quorum_heard) > cx.limits.election_min_ns {

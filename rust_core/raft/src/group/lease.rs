@@ -20,12 +20,13 @@ use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 use super::leader::Leader;
 use super::{Context, Group, Role};
 use crate::machine::Batch;
-use crate::{BarrierOutcome, Body, ElectionCause, LeadershipTransfer, quorum};
+use crate::members::VOTERS_MAX;
+use crate::progress::Progress;
+use crate::{BarrierOutcome, Body, ElectionCause, LeadershipTransfer, Member, quorum};
 
 /// A lapsed promise triggers an election only if the leader was also silent for this many
 /// heartbeats.
 const BEATS: u64 = 3;
-const VOTERS_MAX: usize = 5;
 
 /// A follower's promise to vote for no candidate but its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +53,7 @@ impl Group {
     /// The node and epoch of this replica's promise.
     pub fn promised(&self) -> Option<(NodeId, u64)> {
         let fortified = self.fortified.as_ref()?;
-        Some((self.member_of(fortified.leader)?.node, fortified.epoch))
+        Some((Member::of(fortified.leader).node, fortified.epoch))
     }
 
     /// The leader that this replica has fortified in the current term.
@@ -63,7 +64,14 @@ impl Group {
     /// The only replica that this one may vote for, while a promise binds it.
     pub(super) fn bound_to(&self, cx: &Context<'_>) -> Option<ReplicaId> {
         let fortified = self.fortified.as_ref()?;
-        let node = self.member_of(fortified.leader)?.node;
+        let node = Member::of(fortified.leader).node;
+        if mutant!("promise_to_an_unlisted_replica_forgotten") && self.members().on(node).is_none()
+        {
+            return None;
+        }
+        if mutant!("learner_breaks_its_promise") && !self.members().has_vote(self.me.replica) {
+            return None;
+        }
         let is_released = fortified.released.is_some_and(|served| cx.support.hlc() >= served);
         let is_bound = !is_released && cx.support.binds(node, fortified.epoch);
         is_bound.then_some(fortified.leader)
@@ -71,7 +79,7 @@ impl Group {
 
     /// Fortifies the leader of this term, if this node supports the leader's node.
     pub(super) fn fortify(&mut self, leader: ReplicaId, cx: &mut Context<'_>) {
-        let member = self.member_of(leader).expect("only members lead");
+        let member = Member::of(leader);
         let Some(epoch) = cx.support.supported(member.node) else {
             if self.fortified.is_some_and(|it| it.leader != leader) {
                 self.fortified = None; // Its majority has passed that promise.
@@ -152,19 +160,22 @@ impl Group {
         is_due
     }
 
-    /// Up to when a majority of fortified members supports this leader, as far as is known at `now`.
+    /// Up to when a majority of fortified voters supports this leader, as far as is known at `now`.
     fn expiry(&self, now: Timestamp, cx: &Context<'_>) -> Timestamp {
         let Role::Leader(leader) = &self.role else { return Timestamp::MIN };
         let mut untils = [Timestamp::MIN; VOTERS_MAX];
         let mut places = untils.iter_mut();
-        *places.next().expect("five places") = cx.support.own(now);
-        for (follower, place) in leader.followers.iter().zip(places) {
+        *places.next().expect("a place for each voter") = cx.support.own(now);
+        let mut count = 1;
+        let counts = |f: &&Progress| f.is_voter || mutant!("learner_supports_a_lease");
+        for (follower, place) in leader.followers.iter().filter(counts).zip(places) {
+            count += 1;
             let held = cx.support.held(follower.member.node);
             if held.epoch == follower.epoch {
                 *place = held.until;
             }
         }
-        let (voters, _) = untils.split_at_mut(self.members.len());
+        let (voters, _) = untils.split_at_mut(count);
         quorum::reached(voters)
     }
 
@@ -177,7 +188,7 @@ impl Group {
             return false;
         }
         let end = Timestamp(stamp.0.saturating_add(cx.uncertainty_ms << 16));
-        // Promises are never shortened, so the expiry never decreases.
+        // Promises are never shortened, so the expiry does not decrease under one member list.
         leader.expiry = leader.expiry.max(expiry);
         end < leader.expiry || mutant!("read_below_an_expired_lease")
     }

@@ -2,8 +2,8 @@
 //!
 //! The submodules are `election` (campaigns, votes, timers), `leader` (proposals, appends, commit),
 //! `follower` (messages from the leader), `validation` (message validation), `barrier` (read-index
-//! rounds), `lease` (lease reads), `free_space` (full disks), `handover` (leadership transfer) and
-//! `check` (invariants). All their side effects go through `Context`.
+//! rounds), `lease` (lease reads), `free_space` (full disks), `handover` (leadership transfer),
+//! `membership` (member lists and snapshots) and `check` (invariants). All their side effects go through `Context`.
 
 mod barrier;
 mod check;
@@ -13,6 +13,7 @@ mod free_space;
 mod handover;
 mod leader;
 mod lease;
+mod membership;
 mod status;
 mod validation;
 
@@ -25,19 +26,22 @@ use crate::machine::{Act, Batch, Out};
 use crate::support::Support;
 use crate::{
     Body, Contradiction, Done, ElectionCause, Entries, FreeSpace, HardState, Identity,
-    LeadershipTransfer, Limits, LogRecord, LostWhy, Member, Message, Outcome, Parcel, Refused,
-    Restored, Token,
+    LeadershipTransfer, Limits, LogRecord, LostWhy, Member, Message, Outcome, Parcel, Position,
+    Refused, Restored, Token,
 };
 
 use barrier::Barriers;
 use leader::Leader;
 use lease::Fortified;
+use membership::Lists;
 
 pub use status::{GroupStatus, MemberStatus, RoleName};
 
 /// The node-wide state that a group reads, and the outbox that it writes to.
 pub struct Context<'a> {
     pub now: Nanos,
+    /// No replica of this node may campaign.
+    pub is_sidelined: bool,
     pub identity: Identity,
     pub limits: &'a Limits,
     pub random: &'a mut dyn Random,
@@ -79,8 +83,7 @@ struct Votes {
 pub struct Group {
     gid: GroupId,
     me: Member,
-    /// All voters, in order of their replica ids.
-    members: Vec<Member>,
+    lists: Lists,
     term: Term,
     vote: Option<ReplicaId>,
     /// Who leads in this term, as far as this replica knows.
@@ -116,19 +119,17 @@ pub struct Group {
     /// When the outcome of proposals from a lost leadership is reported as unknown.
     proposals_until: Nanos,
     barriers: Barriers,
-    too_far_behind: bool,
+    /// The last entry that the leader has released, if this replica lacks it.
+    lacks: Option<Position>,
+    is_installing: bool,
     spares_full: bool,
 }
 
 impl Group {
     pub fn restore(restored: Restored, entries: &dyn Entries, cx: &mut Context<'_>) -> Self {
-        let Restored { gid, me, mut members, hard, applied, spares_full } = restored;
-        members.sort_by_key(|member| member.replica);
-        assert!((1..=5).contains(&members.len()), "{gid}: {} voters", members.len());
-        assert!(members.contains(&me), "{gid}: {me:?} is no voter of {members:?}");
+        let Restored { gid, me, members, hard, applied, spares_full, is_installing } = restored;
+        assert_eq!(members.check(), Ok(()), "{gid}: {members:?}");
         assert_eq!(me.node, cx.identity.node, "{gid}: a replica of this node");
-        let unique: Set<_> = members.iter().map(|member| member.node).collect();
-        assert_eq!(unique.len(), members.len(), "{gid}: one replica a node");
         let log = GroupLog::restore(gid, entries);
         assert!(applied <= log.last(), "{gid}: applied {applied}, log ends at {}", log.last());
         assert!(hard.term >= log.last_position().term, "{gid}: a term precedes its entries");
@@ -138,7 +139,7 @@ impl Group {
         let mut group = Self {
             gid,
             me,
-            members,
+            lists: Lists::restore(gid, members, applied, entries),
             term: hard.term,
             vote: (hard.vote != ReplicaId(0)).then_some(hard.vote),
             leader: None,
@@ -160,7 +161,8 @@ impl Group {
             proposals: Map::new(),
             proposals_until: 0,
             barriers: Barriers::default(),
-            too_far_behind: false,
+            lacks: None,
+            is_installing,
             spares_full,
         };
         group.fortified = group.restored_promise(hard.lead, hard.lead_epoch);
@@ -172,9 +174,13 @@ impl Group {
         group
     }
 
-    /// Whether this replica is the only one.
+    /// Whether this replica is the only voter.
     pub fn is_alone(&self) -> bool {
-        self.members.len() == 1
+        self.members().voters == [self.me]
+    }
+
+    pub fn replica(&self) -> ReplicaId {
+        self.me.replica
     }
 
     pub fn term(&self) -> Term {
@@ -185,12 +191,8 @@ impl Group {
         matches!(self.role, Role::Leader(_))
     }
 
-    pub fn member_of(&self, replica: ReplicaId) -> Option<Member> {
-        self.members.iter().find(|member| member.replica == replica).copied()
-    }
-
     pub fn leader_node(&self) -> NodeId {
-        self.leader.and_then(|r| self.member_of(r)).map_or(NodeId::NONE, |member| member.node)
+        self.leader.map_or(NodeId::NONE, |leader| Member::of(leader).node)
     }
 
     fn not_leader(&self) -> Refused {
@@ -198,19 +200,32 @@ impl Group {
     }
 
     fn others(&self) -> impl Iterator<Item = Member> + use<'_> {
-        self.members.iter().copied().filter(|member| *member != self.me)
+        self.members().all().filter(|member| *member != self.me)
     }
 
-    /// Handles a message. One for another replica id, or from a non-member, is dropped. An invalid
-    /// one is refused and changes no state.
+    fn other_voters(&self) -> impl Iterator<Item = Member> + use<'_> {
+        self.members().voters.iter().copied().filter(|member| *member != self.me)
+    }
+
+    /// Whether a message from `node` runs between another node's replica and this one. The sender
+    /// need not be in the local member list, which may be outdated.
+    fn is_addressed(&self, node: NodeId, from: ReplicaId, to: ReplicaId) -> bool {
+        let sender = Member::of(from);
+        if mutant!("unlisted_replica_ignored") && self.members().on(node) != Some(sender) {
+            return false;
+        }
+        sender.node == node && node != self.me.node && to == self.me.replica
+    }
+
+    /// Handles a message. One for another replica id is dropped. An invalid one is refused and
+    /// changes no state.
     pub fn step(
         &mut self,
         from: NodeId,
         message: Message,
         cx: &mut Context<'_>,
     ) -> Result<(), Contradiction> {
-        let stranger = self.member_of(message.from).is_none_or(|member| member.node != from);
-        if message.to != self.me.replica || stranger || message.from == self.me.replica {
+        if !self.is_addressed(from, message.from, message.to) {
             phantom_base::mark!("message_of_another_replica_dropped");
             return Ok(());
         }
@@ -221,6 +236,12 @@ impl Group {
     }
 
     fn step_validated(&mut self, from: ReplicaId, term: Term, body: Body, cx: &mut Context<'_>) {
+        if mutant!("learner_ignores_candidates")
+            && matches!(body, Body::PreVote { .. } | Body::Vote { .. })
+            && !self.members().has_vote(self.me.replica)
+        {
+            return;
+        }
         match body {
             Body::PreVote { last } => return self.on_pre_vote(from, term, last, cx),
             Body::PreVoteAnswer { granted, transfer } => {
@@ -256,7 +277,7 @@ impl Group {
             Body::PreVote { .. } | Body::PreVoteAnswer { granted: true, .. } => {
                 unreachable!("pre-votes are handled before terms are compared")
             }
-            Body::PreVoteAnswer { granted: false, .. } => self.on_pre_vote_refused(from),
+            Body::PreVoteAnswer { granted: false, .. } => self.on_pre_vote_refused(from, cx),
             Body::Vote { last, .. } => self.on_vote(from, last, cx),
             Body::VoteAnswer { granted } => self.on_vote_answer(from, granted, cx),
             Body::Append { prev, commit, entries } => {
@@ -271,9 +292,9 @@ impl Group {
             Body::Handover { transfer_target, served } => {
                 self.on_handover(from, transfer_target, served, cx);
             }
-            Body::TooFarBehind { first } => {
+            Body::TooFarBehind { released } => {
                 self.follow(from, cx);
-                self.on_too_far_behind(first, cx);
+                self.on_too_far_behind(from, released, cx);
             }
             Body::Round { context } => {
                 self.follow(from, cx);
@@ -306,7 +327,7 @@ impl Group {
 
     /// Sends at once. Only for messages that do not depend on this node's disk.
     fn send(&self, to: ReplicaId, term: Term, body: Body, cx: &mut Context<'_>) {
-        let member = self.member_of(to).expect("messages go to members");
+        let member = Member::of(to);
         assert_ne!(member, self.me, "nobody writes to itself");
         let message = Message { gid: self.gid, from: self.me.replica, to, term, body };
         cx.out.messages.push((member.node, Parcel::Group(message)));
@@ -314,7 +335,7 @@ impl Group {
 
     /// Sends once every record of this group is durable, as votes and acknowledgements require.
     fn answer(&self, to: ReplicaId, body: Body, cx: &mut Context<'_>) {
-        let member = self.member_of(to).expect("messages go to members");
+        let member = Member::of(to);
         let (gid, from, term) = (self.gid, self.me.replica, self.term);
         let parcel = Parcel::Group(Message { gid, from, to, term, body });
         let is_vote =
@@ -328,6 +349,12 @@ impl Group {
 
     fn broadcast(&self, term: Term, body: &Body, cx: &mut Context<'_>) {
         for member in self.others() {
+            self.send(member.replica, term, body.clone(), cx);
+        }
+    }
+
+    fn send_to_voters(&self, term: Term, body: &Body, cx: &mut Context<'_>) {
+        for member in self.other_voters() {
             self.send(member.replica, term, body.clone(), cx);
         }
     }
@@ -351,7 +378,7 @@ impl Group {
     /// Records that the log is durable up to `upto`. Records older than the last truncation are
     /// ignored: their entries may have been truncated and appended again, and a crash may keep only
     /// the truncation.
-    pub fn synced(&mut self, upto: crate::Position, cx: &mut Context<'_>) {
+    pub fn synced(&mut self, upto: Position, cx: &mut Context<'_>) {
         if cx.out.durable < self.cut_in {
             phantom_base::mark!("durable_before_the_newest_cut");
             return;
@@ -365,7 +392,7 @@ impl Group {
     /// The range that may be applied now and was not handed out before: committed and durable.
     pub fn take_committed(&mut self) -> Option<(LogIndex, LogIndex)> {
         let upto = self.commit.min(self.log.durable());
-        if upto <= self.handed {
+        if upto <= self.handed || self.is_installing {
             return None;
         }
         let first = self.handed.next();
@@ -393,6 +420,7 @@ impl Group {
             let token = slot.remove();
             cx.out.done.push(Done { token, gid: self.gid, index: at, outcome });
         }
+        self.on_lists_applied(cx);
         self.open_barriers(cx);
     }
 
@@ -404,7 +432,7 @@ impl Group {
 
     /// What all members are known to hold durably.
     pub fn all_have(&self) -> LogIndex {
-        self.all_have.min(self.commit)
+        self.under_this_list(self.all_have.min(self.commit))
     }
 
     /// Steps down, and ends all pending proposals and barriers.

@@ -1,9 +1,10 @@
 //! The status that a replica reports.
 
-use phantom_base::{GroupId, LogIndex, NodeId, ReplicaId, Term, Timestamp};
+use phantom_base::{GroupId, LogIndex, Nanos, NodeId, ReplicaId, Term, Timestamp};
 
 use super::{Group, Role};
 use crate::progress::State;
+use crate::{Limits, Members, Position};
 
 /// A replica's role, for display.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub struct GroupStatus {
     pub leader: NodeId,
     /// Its commit index.
     pub commit: LogIndex,
+    /// The entry at the commit index.
+    pub committed: Position,
     /// What it has applied.
     pub applied: LogIndex,
     /// The first index still in its log.
@@ -43,16 +46,25 @@ pub struct GroupStatus {
     pub durable: LogIndex,
     /// All members hold entries up to here durably, as far as this one knows.
     pub all_have: LogIndex,
-    /// Whether it lacks entries that the leader has released.
+    /// Whether it lacks entries that the leader has released, or is installing a snapshot.
     pub too_far_behind: bool,
+    /// Whether it is installing a snapshot.
+    pub is_installing: bool,
+    /// The member list in force.
+    pub list: Members,
+    /// The newest member list that is known to be committed.
+    pub committed_list: Members,
+    /// Whether it leads and is free to change the member list.
+    pub can_change: bool,
     /// The latest lease expiry that this leader has computed; `MIN` on other replicas.
     pub lease_expiry: Timestamp,
-    /// On the leader, every voter, itself among them; elsewhere empty.
+    /// On the leader, every member, itself among them; elsewhere empty.
     pub members: Vec<MemberStatus>,
 }
 
-/// A voter as the leader sees it.
+/// A member as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts, for display")]
 pub struct MemberStatus {
     /// The member's node.
     pub node: NodeId,
@@ -69,11 +81,17 @@ pub struct MemberStatus {
     /// Whether it reported free space below its reserve. Always false for the leader, whose disk
     /// the caller monitors.
     pub short_of_space: bool,
+    /// Whether it has a vote.
+    pub is_voter: bool,
+    /// Whether it has answered within an election timeout.
+    pub is_heard: bool,
+    /// Whether it is close enough to the commit index to be promoted.
+    pub is_caught_up: bool,
 }
 
 impl Group {
     /// What it is doing now.
-    pub fn status(&self) -> GroupStatus {
+    pub fn status(&self, now: Nanos, limits: &Limits) -> GroupStatus {
         let (role, members) = match &self.role {
             Role::Follower => (RoleName::Follower, Vec::new()),
             Role::PreCandidate(_) => (RoleName::PreCandidate, Vec::new()),
@@ -87,6 +105,9 @@ impl Group {
                     replicating: true,
                     too_far_behind: false,
                     short_of_space: false,
+                    is_voter: true,
+                    is_heard: true,
+                    is_caught_up: true,
                 };
                 let mut members = vec![own];
                 members.extend(leader.followers.iter().map(|f| MemberStatus {
@@ -97,6 +118,9 @@ impl Group {
                     replicating: matches!(f.state, State::Replicate(_)),
                     too_far_behind: f.state == State::TooFarBehind,
                     short_of_space: f.is_short_of_space(),
+                    is_voter: f.is_voter,
+                    is_heard: f.is_heard(now, limits),
+                    is_caught_up: f.is_caught_up(self.commit, now, limits),
                 }));
                 members.sort_by_key(|member| member.replica);
                 (RoleName::Leader, members)
@@ -109,12 +133,17 @@ impl Group {
             term: self.term,
             leader: self.leader_node(),
             commit: self.commit,
+            committed: self.committed_position(),
             applied: self.applied,
             first: self.log.first(),
             last: self.log.last(),
             durable: self.log.durable(),
             all_have: self.all_have(),
-            too_far_behind: self.too_far_behind,
+            too_far_behind: self.is_too_far_behind(),
+            is_installing: self.is_installing,
+            list: self.members().clone(),
+            committed_list: self.committed_members().clone(),
+            can_change: self.check_may_change().is_ok(),
             lease_expiry: self.lease_expiry(),
             members,
         }

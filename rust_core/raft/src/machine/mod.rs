@@ -7,6 +7,7 @@
 //! address is durable.
 
 mod beats;
+mod membership;
 mod out;
 mod support;
 
@@ -56,6 +57,10 @@ pub struct Machine {
     pairs: Map<NodeId, Pair>,
     withdrawals: u64,
     uncertainty_ms: u64,
+    /// No replica may campaign.
+    is_sidelined: bool,
+    /// The time of the latest call.
+    now: Nanos,
     stopped: bool,
 }
 
@@ -93,6 +98,8 @@ impl Machine {
             pairs: Map::new(),
             withdrawals: 0,
             uncertainty_ms: 0,
+            is_sidelined: false,
+            now: 0,
             stopped: false,
         }
     }
@@ -101,10 +108,10 @@ impl Machine {
     pub fn add_group(&mut self, now: Nanos, restored: Restored, entries: &dyn Entries) {
         let gid = restored.gid;
         assert!(!self.groups.contains_key(&gid), "{gid} exists");
-        let peers = restored.members.iter().map(|member| member.node);
-        peers.filter(|peer| *peer != self.identity.node).for_each(|p| self.support.meet(p));
         let (mut cx, _) = self.split(now);
         let group = Group::restore(restored, entries, &mut cx);
+        let peers = group.members().nodes().filter(|peer| *peer != self.identity.node);
+        peers.for_each(|peer| self.support.meet(peer));
         if let Some((peer, epoch)) = group.promised() {
             self.support.remember(peer, epoch);
         }
@@ -128,8 +135,10 @@ impl Machine {
     }
 
     fn split(&mut self, now: Nanos) -> (Context<'_>, &mut Map<GroupId, Group>) {
+        self.now = now;
         let cx = Context {
             now,
+            is_sidelined: self.is_sidelined,
             identity: self.identity,
             limits: &self.limits,
             random: &mut *self.random,
@@ -398,6 +407,7 @@ impl Machine {
             self.note_news(gid, at);
         }
         let out = &mut self.out;
+        std::mem::take(&mut out.met).into_iter().for_each(|peer| self.support.meet(peer));
         let ready = Ready {
             records: std::mem::take(&mut out.records),
             messages: std::mem::take(&mut out.messages),
@@ -495,7 +505,7 @@ impl Machine {
 
     /// A replica's state; `None` if this node has none.
     pub fn status(&self, gid: GroupId) -> Option<GroupStatus> {
-        self.groups.get(&gid).map(Group::status)
+        self.groups.get(&gid).map(|group| group.status(self.now, &self.limits))
     }
 
     /// The group's leader as known here, possibly this node; `NONE` if unknown.

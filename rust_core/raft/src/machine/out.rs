@@ -1,7 +1,7 @@
 //! The groups' output that the caller has not yet taken, and the actions that wait for a log
 //! sync.
 
-use phantom_base::{GroupId, Map, NodeId, Term, Timestamp};
+use phantom_base::{GroupId, Map, NodeId, Set, Term, Timestamp};
 
 use crate::{BarrierAnswer, Done, Elections, Event, LogRecord, Parcel, Position};
 
@@ -46,6 +46,8 @@ pub struct Out {
     pub uncommitted: usize,
     /// Campaigns that were begun.
     pub elections: Elections,
+    /// The nodes of new member lists, whose support is to be requested.
+    pub met: Set<NodeId>,
     held: Map<Batch, Vec<Act>>,
 }
 
@@ -62,6 +64,7 @@ impl Default for Out {
             events: Vec::new(),
             uncommitted: 0,
             elections: Elections::default(),
+            met: Set::new(),
             held: Map::new(),
         }
     }

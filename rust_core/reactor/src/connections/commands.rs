@@ -104,6 +104,8 @@ impl Connections {
                 let result = core.command_session(token, &command);
                 self.events.extend(result.map(|result| Event::Results(token, result)));
             }
+            Command::Replica(token, command) => core.command_replica(token, &command),
+            Command::Bulk(peer, message) => core.send_bulk(peer, message),
             Command::LockWaits(token) => core.lock_waits(token),
             Command::BreakDeadlock(token, group, txn, request) => {
                 core.break_deadlock(token, group, txn, request);

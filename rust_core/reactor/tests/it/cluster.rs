@@ -283,6 +283,7 @@ impl Cluster {
             cores: 2,
             sessions_max: self.plan.sessions,
             sql_memory_bytes: 16 << 20,
+            log_bytes_max: 1 << 30,
             slow_statement_ns: 500 * MS,
             network: phantom_raft::Network::default(),
             // So short that runs collect versions while they read. A shard's leader keeps nothing for a

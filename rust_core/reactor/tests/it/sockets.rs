@@ -91,6 +91,7 @@ fn serve(name: &str) -> Served {
         cores: 2,
         sessions_max: 100,
         sql_memory_bytes: 64 << 20,
+        log_bytes_max: 1 << 30,
         slow_statement_ns: 0,
         network: phantom_raft::Network::default(),
         keep_versions_ns: 60_000_000_000,

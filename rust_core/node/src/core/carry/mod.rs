@@ -141,6 +141,7 @@ impl NodeCore {
         let (group, input) = match event {
             Event::BecameLeader { gid, term } => (*gid, Input::Led(*term)),
             Event::LostLeadership { gid, .. } => (*gid, Input::Lost),
+            Event::MembersChanged { .. } => return self.announcements.look_now(),
             Event::ElectionDue(_)
             | Event::SupportWithdrawn(_)
             | Event::LeaderLost(_)

@@ -136,7 +136,7 @@ impl Replication {
     /// Has the clock take its majorities over the voters of the system group. Removed nodes do not
     /// count: a node that was away learns of their successors only once its clock is accepted.
     pub(in crate::replication) fn follow_voters(&mut self) {
-        let voters = self.formation.members.iter().map(|it| it.node);
+        let voters = self.voters(phantom_base::GroupId::SYSTEM).into_iter();
         let voters = Voters::of(self.formation.node, voters.filter(|it| self.peers.has(*it)));
         self.stamps.peers().set_voters(voters);
     }

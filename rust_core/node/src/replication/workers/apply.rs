@@ -17,13 +17,15 @@ use phantom_base::bytes::Reader;
 use phantom_base::sync::Mutex;
 use phantom_base::{GroupId, LogIndex, Map, Term, Timestamp, mark};
 use phantom_log::Stream;
-use phantom_lsm::{Batch, Engine, Keyspace};
+use phantom_lsm::{Batch, Engine, Keyspace, Snapshot};
 use phantom_mvcc::intents::seen_from;
-use phantom_raft::Committed;
+use phantom_raft::{Committed, Members};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::super::entry::{BatchBody, Decoded, decode_entry};
 use super::super::error::{Error, Result};
+use super::super::groups::stored::members_key;
+use super::super::snapshots;
 use crate::runtime::{Mailbox, Service, WorkerWaker};
 
 /// How much of a range is applied in one engine batch, in bytes of entries.
@@ -37,6 +39,29 @@ const AT_ONCE_BYTES: usize = 32 << 10;
 pub trait Observer: Send {
     /// A batch is in the engine.
     fn applied(&mut self, batch: &Applied<'_>);
+
+    /// A replica is about to be purged. No batch of it follows before `reload`.
+    fn forget(&mut self, _gid: GroupId) {}
+
+    /// The engine holds a replica's new state: a snapshot, or nothing after a drop.
+    ///
+    /// # Errors
+    /// For a state that cannot be read, which ends the node.
+    fn reload(&mut self, _replaced: &Replaced<'_>) -> phantom_base::Result<()> {
+        Ok(())
+    }
+}
+
+/// A replica whose state did not come from applied batches.
+pub struct Replaced<'a> {
+    /// The group.
+    pub gid: GroupId,
+    /// The engine that holds the state.
+    pub engine: &'a Arc<Engine>,
+    /// The state's mark.
+    pub mark: Mark,
+    /// No commit of the state is newer.
+    pub floor: Timestamp,
 }
 
 /// A batch that was applied.
@@ -62,6 +87,16 @@ impl Observer for Both {
         self.0.applied(batch);
         self.1.applied(batch);
     }
+
+    fn forget(&mut self, gid: GroupId) {
+        self.0.forget(gid);
+        self.1.forget(gid);
+    }
+
+    fn reload(&mut self, replaced: &Replaced<'_>) -> phantom_base::Result<()> {
+        self.0.reload(replaced)?;
+        self.1.reload(replaced)
+    }
 }
 
 /// An observer that does nothing.
@@ -76,6 +111,8 @@ impl Observer for NoObserver {
 pub enum Report {
     /// A group is applied up to here.
     Applied { gid: GroupId, mark: Mark },
+    /// The snapshot worker has ended a task.
+    Snapshot(snapshots::worker::Report),
     /// The node must end.
     Failed(Error),
 }
@@ -93,15 +130,25 @@ pub struct Mark {
     pub bytes: u64,
 }
 
+impl Mark {
+    pub(in crate::replication) fn encode(&self) -> Vec<u8> {
+        [self.index.0, self.hash, self.newest.0, self.bytes].map(u64::to_le_bytes).concat()
+    }
+}
+
 /// The key under which a group's mark lies.
-fn mark_key(gid: GroupId) -> [u8; 8] {
+pub fn mark_key(gid: GroupId) -> [u8; 8] {
     gid.0.to_be_bytes()
 }
 
-/// Reads a group's mark from the engine.
-pub fn read_mark(engine: &Engine, gid: GroupId) -> Result<Mark> {
-    let index = LogIndex(engine.position(gid.0));
-    let value = engine.get(None, Keyspace::APPLIED, &mark_key(gid))?;
+/// Reads a group's mark from the engine, whose position in the group is `index`.
+pub fn read_mark(
+    engine: &Engine,
+    at: Option<&Snapshot>,
+    gid: GroupId,
+    index: LogIndex,
+) -> Result<Mark> {
+    let value = engine.get(at, Keyspace::APPLIED, &mark_key(gid))?;
     let mark = match &value {
         None => Mark::default(),
         Some(bytes) => {
@@ -132,7 +179,6 @@ struct Queue {
 enum Word {
     Apply(Committed),
     Add(GroupId, Mark),
-    Remove(GroupId),
 }
 
 struct State {
@@ -157,10 +203,6 @@ impl State {
                 }
                 Word::Add(gid, mark) => {
                     self.queues.insert(gid, Queue { mark, ranges: VecDeque::new() });
-                }
-                Word::Remove(gid) => {
-                    self.queues.remove(&gid);
-                    self.turns.retain(|it| *it != gid);
                 }
             }
         }
@@ -203,7 +245,7 @@ struct Chunk<'a> {
     gid: GroupId,
     /// The group's mark after these entries.
     mark: Mark,
-    /// The group's mark, as an operation.
+    /// The writes of the group's mark and member list.
     own: Batch,
     batches: Vec<Applied<'a>>,
 }
@@ -219,16 +261,21 @@ impl<'a> Chunk<'a> {
             mark.hash = xxh3_64_with_seed(data, mark.hash);
             let decoded = decode_entry(data)
                 .map_err(|error| Error::Damaged(format!("{gid}: entry {}: {error}", mark.index)))?;
-            if let Decoded::Batch(batch) = decoded {
-                let seen_from = seen_from(batch.ops);
-                mark.newest = mark.newest.max(seen_from.unwrap_or_default());
-                let (index, term) = (mark.index, Term(*term));
-                batches.push(Applied { gid, index, term, batch, seen_from });
+            match decoded {
+                Decoded::Noop => {}
+                Decoded::Batch(batch) => {
+                    let seen_from = seen_from(batch.ops);
+                    mark.newest = mark.newest.max(seen_from.unwrap_or_default());
+                    let (index, term) = (mark.index, Term(*term));
+                    batches.push(Applied { gid, index, term, batch, seen_from });
+                }
+                Decoded::Members(members) => {
+                    let members = Members { index: mark.index, ..members };
+                    own.put(Keyspace::APPLIED, &members_key(gid), &members.encode());
+                }
             }
         }
-        let value =
-            [mark.index.0, mark.hash, mark.newest.0, mark.bytes].map(u64::to_le_bytes).concat();
-        own.put(Keyspace::APPLIED, &mark_key(gid), &value);
+        own.put(Keyspace::APPLIED, &mark_key(gid), &mark.encode());
         Ok(Self { gid, mark, own, batches })
     }
 
@@ -275,9 +322,20 @@ impl Applier {
         self.words.lock().push_back(Word::Add(gid, mark));
     }
 
-    /// Removes a group; no further chunk of it is started.
-    pub fn remove(&self, gid: GroupId) {
-        self.words.lock().push_back(Word::Remove(gid));
+    /// Removes a group, waiting for a chunk that is being applied. Its pending ranges are dropped.
+    pub fn forget(&self, gid: GroupId) {
+        let mut state = self.state.lock();
+        state.hear(&self.words);
+        state.queues.remove(&gid);
+        state.turns.retain(|it| *it != gid);
+        state.observer.forget(gid);
+    }
+
+    /// Has the observer read a replica's new state from the engine.
+    pub fn reload(&self, gid: GroupId, mark: Mark, floor: Timestamp) -> Result<()> {
+        let replaced = Replaced { gid, engine: &self.engine, mark, floor };
+        let reloaded = self.state.lock().observer.reload(&replaced);
+        reloaded.map_err(|error| Error::Damaged(format!("{gid}: {}", error.message)))
     }
 
     /// Applies a range on the calling thread without blocking, and returns the new mark.

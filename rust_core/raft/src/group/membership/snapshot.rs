@@ -1,0 +1,160 @@
+//! Raft's side of snapshots (Raft thesis 5.1). The caller moves the data.
+//!
+//! A leader tells a member that lacks released entries the last of them. The member's caller then
+//! begins an *installation*, which is logged. Until it ends, the replica keeps its term, vote,
+//! promises, member list and log. It votes and answers heartbeats, but does not campaign, append,
+//! apply or open barriers.
+//!
+//! A snapshot needs no quorum, since the quorum may depend on it. Any replica that is not installing
+//! may send one, once it has applied all that the receiver knows to be committed.
+
+use phantom_base::{LogIndex, ReplicaId, Term, mark, mutant};
+
+use super::super::{Context, Group, Role};
+use crate::progress::State;
+use crate::{Body, Event, LogRecord, LostWhy, Members, Position, Refused};
+
+impl Group {
+    pub(in crate::group) fn is_too_far_behind(&self) -> bool {
+        self.lacks.is_some() || self.is_installing
+    }
+
+    /// The last entry that is known to be committed.
+    pub(in crate::group) fn committed_position(&self) -> Position {
+        let term = self.log.term_at(self.commit).expect("only applied entries are released");
+        Position { index: self.commit, term }
+    }
+
+    /// Whether this replica holds or has applied a committed entry.
+    fn holds(&self, entry: Position) -> bool {
+        entry.index <= self.commit || self.log.term_at(entry.index) == Some(entry.term)
+    }
+
+    /// Repeats the last released entry to a follower that is too far behind. The message also
+    /// serves as a probe, whose answer ends that state.
+    pub(in crate::group) fn repeat_too_far_behind(&mut self, to: ReplicaId, cx: &mut Context<'_>) {
+        let released = self.log.released();
+        let Role::Leader(leader) = &mut self.role else { return };
+        let Some(follower) = leader.follower(to) else { return };
+        let is_due = cx.now.saturating_sub(follower.told_at) >= cx.limits.election_min_ns;
+        if follower.state == State::TooFarBehind && is_due {
+            follower.told_at = cx.now;
+            self.send(to, self.term, Body::TooFarBehind { released }, cx);
+        }
+    }
+
+    pub(in crate::group) fn on_too_far_behind(
+        &mut self,
+        leader: ReplicaId,
+        released: Position,
+        cx: &mut Context<'_>,
+    ) {
+        if self.is_installing {
+            return;
+        }
+        if self.holds(released) && !mutant!("late_too_far_behind_believed") {
+            mark!("too_far_behind_was_outdated");
+            self.lacks = None;
+            return self.accept(leader, released.index.max(self.commit), cx);
+        }
+        if self.lacks.replace(released).is_none() {
+            let (gid, node, first) = (self.gid, self.me.node, released.index.next());
+            cx.out.events.push(Event::MemberTooFarBehind { gid, node, first });
+        }
+    }
+
+    fn accept(&self, leader: ReplicaId, matched: LogIndex, cx: &mut Context<'_>) {
+        let epoch = self.told_epoch(leader, true, cx);
+        self.answer(leader, Body::Accepted { matched, epoch }, cx);
+    }
+
+    /// Begins an installation, after which the caller may discard what the replica has applied.
+    pub fn begin_install(&mut self, cx: &mut Context<'_>) -> Result<(), Refused> {
+        // A leader of an older release names no term, so its claim cannot be checked.
+        if self.is_installing || self.lacks.is_none_or(|entry| entry.term == Term(0)) {
+            return Err(Refused::NeedsNoSnapshot);
+        }
+        mark!("install_begun");
+        if !matches!(self.role, Role::Follower) {
+            self.become_follower(self.term, None, LostWhy::Asked, cx);
+        }
+        (self.lacks, self.is_installing, self.handed) = (None, true, self.applied);
+        self.give_up_proposals(cx);
+        self.stop_barriers(cx);
+        cx.out.record(LogRecord::Installing { gid: self.gid });
+        self.needs = cx.out.batch;
+        Ok(())
+    }
+
+    /// Prepares to send a snapshot to a replica in `term` that has committed up to `committed`.
+    /// Succeeds once this replica has applied that entry; until then the caller asks again.
+    pub fn offer_snapshot(
+        &mut self,
+        term: Term,
+        committed: Position,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Refused> {
+        if self.is_installing {
+            return Err(Refused::NoSnapshot);
+        }
+        if term > self.term && !mutant!("snapshot_terms_ignored") {
+            self.become_follower(term, None, LostWhy::NewerTerm, cx);
+        }
+        // The term must be durable first. Otherwise a crash could leave the entry applied under a
+        // term whose leader lacks it.
+        if committed.index > self.commit && self.holds(committed) && self.needs <= cx.out.durable {
+            mark!("commit_learned_from_a_snapshots_receiver");
+            self.commit_up_to(committed.index, cx);
+        }
+        let is_new_enough = self.applied >= committed.index.max(LogIndex(1));
+        if is_new_enough || mutant!("snapshot_older_than_its_receiver") {
+            Ok(())
+        } else {
+            Err(Refused::NoSnapshot)
+        }
+    }
+
+    /// Ends an installation. The caller has durably stored the state up to the entry `at`, which a
+    /// replica in `term` sent along with the committed list `members`.
+    pub fn finish_install(
+        &mut self,
+        term: Term,
+        at: Position,
+        members: &Members,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Refused> {
+        if !self.is_installing {
+            return Err(Refused::NeedsNoSnapshot);
+        }
+        let is_held = self.log.term_at(at.index) == Some(at.term);
+        if at.term > term || (at.index <= self.commit && !is_held) {
+            return Err(Refused::NoSnapshot);
+        }
+        if term > self.term && !mutant!("snapshot_terms_ignored") {
+            self.become_follower(term, None, LostWhy::NewerTerm, cx);
+        }
+        let keeps_tail = is_held || mutant!("conflicting_tail_kept") && at.index < self.log.last();
+        let truncates = !keeps_tail && at.index <= self.log.last();
+        if keeps_tail {
+            mark!("tail_kept_behind_a_snapshot");
+        } else {
+            let committed = self.committed_members().clone();
+            self.lists.rebase(&committed);
+            self.lists.newer.clear();
+            self.cut_in = cx.out.batch;
+        }
+        self.log.install(at, keeps_tail);
+        cx.out.record(LogRecord::Installed { gid: self.gid, at, truncates });
+        self.is_installing = false;
+        (self.commit, self.handed, self.applied) = (self.commit.max(at.index), at.index, at.index);
+        self.save(self.commit, cx);
+        if self.lists.rebase(members) {
+            cx.out.events.push(Event::MembersChanged { gid: self.gid, members: members.clone() });
+        }
+        self.on_new_list(cx);
+        if let Some(leader) = self.leader {
+            self.accept(leader, self.commit, cx);
+        }
+        Ok(())
+    }
+}
