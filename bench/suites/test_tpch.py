@@ -1,0 +1,89 @@
+"""TPC-H: how long do its 22 queries and two index builds take beside PostgreSQL?
+
+PostgreSQL 15 has one copy, the same keys and indexes, its default parallel workers and `work_mem`,
+and as much buffer memory as a node has block cache. PhantomDB has local tables, then distributed
+ones. Both have answered each query before it is timed, and the answers must be equal. The figures
+are medians of milliseconds; the endpoints take turns.
+
+PHANTOM_TPCH_SCALE is the scale factor, PHANTOM_TPCH_NODES the number of nodes, and
+PHANTOM_TPCH_ROUNDS the number of timed runs of each query.
+"""
+
+import os
+import statistics
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import psycopg
+import pytest
+from kit import tpch
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster
+from kit.endpoints import PEER, Endpoint, connect, peer_endpoint
+from kit.table import times_row
+from pytest_benchmark.fixture import BenchmarkFixture
+
+SCALE = os.environ.get("PHANTOM_TPCH_SCALE", "0.1")
+NODES = int(os.environ.get("PHANTOM_TPCH_NODES", "3"))
+ROUNDS = int(os.environ.get("PHANTOM_TPCH_ROUNDS", "3"))
+SHARDS = 6
+#: What a node has by default on a machine with 24 GiB; half of it is block cache.
+MEMORY_BYTES = 3 << 30
+SQL_MEMORY_BYTES = 6 << 30
+OWN = "phantomdb"
+
+
+def timed(db: psycopg.Connection, statement: str) -> float:
+    before = time.perf_counter()
+    db.execute(statement, prepare=False)
+    return (time.perf_counter() - before) * 1e3
+
+
+def prepare(db: psycopg.Connection, files: Path, shards: int | None = None) -> float:
+    """Load the tables, and return the milliseconds that building the indexes took."""
+    tpch.load(db, files, shards=shards)
+    took = sum(timed(db, index) for index in tpch.INDEXES)
+    db.execute("VACUUM ANALYZE")
+    return took
+
+
+@pytest.fixture(scope="module")
+def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tpch.generate(SCALE, tmp_path_factory.mktemp("tpch"))
+
+
+@pytest.fixture(scope="module")
+def peer(files: Path) -> Iterator[tuple[psycopg.Connection, float]]:
+    buffers = f"{MEMORY_BYTES // 2 >> 20}MB"
+    with peer_endpoint(shared_buffers=buffers, max_wal_size="4GB") as at, connect(at) as db:
+        yield db, prepare(db, files)
+
+
+@pytest.mark.timeout(7200)
+@pytest.mark.parametrize("shards", [None, SHARDS], ids=["local", "distributed"])
+def test_tpch(
+    benchmark: BenchmarkFixture,
+    tmp_path: Path,
+    files: Path,
+    peer: tuple[psycopg.Connection, float],
+    shards: int | None,
+) -> None:
+    benchmark.pedantic(lambda: None, rounds=1, iterations=1)
+    theirs, peer_indexes_ms = peer
+    limits = {"memory_bytes": MEMORY_BYTES, "sql_memory_bytes": SQL_MEMORY_BYTES}
+    ratios = {}
+    with (
+        running_cluster(tmp_path, nodes=NODES, **limits) as cluster,
+        connect(Endpoint(leader_of(cluster, ROWS_GROUP).pg.port, [])) as ours,
+    ):
+        indexes_ms = prepare(ours, files, shards)
+        print(f"\n{times_row('indexes', PEER, {PEER: [peer_indexes_ms], OWN: [indexes_ms]})}")
+        for name, query in tpch.queries(SCALE).items():
+            assert tpch.answer(ours, query) == tpch.answer(theirs, query), name
+            rounds = [(timed(theirs, query), timed(ours, query)) for _ in range(ROUNDS)]
+            times = dict(zip((PEER, OWN), zip(*rounds, strict=True), strict=True))
+            ratios[name] = statistics.median(times[OWN]) / statistics.median(times[PEER])
+            print(times_row(name, PEER, times), flush=True)
+    mean, worst = statistics.geometric_mean(ratios.values()), max(ratios, key=ratios.__getitem__)
+    print(f"geometric mean {mean:.2f}x, worst {worst} {ratios[worst]:.2f}x")
+    benchmark.extra_info.update(ratios, mean=mean, indexes=indexes_ms / peer_indexes_ms)
