@@ -12,11 +12,12 @@ from phantomdb.base.world import Address
 
 #: Enough for a memtable, its frozen predecessors and a useful cache.
 MEMORY_BYTES_MIN = 16 << 20
-#: The default of `--memory`.
-MEMORY_BYTES_DEFAULT = 256 << 20
 #: The default of `--log-retention`, and its minimum: two segments of the log.
 LOG_BYTES_DEFAULT = 1 << 30
 LOG_BYTES_MIN = 8 << 20
+#: By default the engine gets this fraction (one in N) of the machine's memory. It takes twice as
+#: much for moments.
+_MEMORY_PART = 8
 #: Enough for more than one statement to make progress.
 SQL_MEMORY_BYTES_MIN = 16 << 20
 #: By default statements get this fraction (one in N) of the machine's memory, which leaves enough
@@ -30,6 +31,11 @@ LABELS_MAX = 16
 
 #: The default threshold of the slow statement log: a delay that users notice.
 SLOW_STATEMENT_MS_DEFAULT = 500
+
+
+def memory_bytes(machine_bytes: int) -> int:
+    """Return the default of `--memory` for a machine with this much memory."""
+    return max(MEMORY_BYTES_MIN, machine_bytes // _MEMORY_PART)
 
 
 def sql_memory_bytes(machine_bytes: int) -> int:

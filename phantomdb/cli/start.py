@@ -11,13 +11,13 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.base.settings import (
     LABELS_MAX,
     LOG_BYTES_MIN,
-    MEMORY_BYTES_DEFAULT,
     MEMORY_BYTES_MIN,
     SLOW_STATEMENT_MS_DEFAULT,
     SQL_MEMORY_BYTES_MIN,
     Network,
     NodeSettings,
     Source,
+    memory_bytes,
     sql_memory_bytes,
 )
 from phantomdb.base.world import Address
@@ -211,9 +211,10 @@ def _join_entry(text: str) -> Address | Source:
 @click.option(
     "--memory",
     type=_Bytes(MEMORY_BYTES_MIN),
-    default=MEMORY_BYTES_DEFAULT,
-    show_default="256MiB",
-    help="Memory for memtables and caches; at least 16MiB. Units: KiB, MiB, GiB, kB, MB, GB.",
+    help=(
+        "Memory for memtables and caches; at least 16MiB. Units: KiB, MiB, GiB, kB, MB, GB.  "
+        "[default: an eighth of the machine's memory, or of the cgroup's limit if that is lower]"
+    ),
 )
 @click.option(
     "--sql-memory",
@@ -379,7 +380,7 @@ def start(
     *,
     data: str,
     name: str | None,
-    memory: int,
+    memory: int | None,
     sql_memory: int | None,
     log_retention: int,
     slow_statement_ms: int,
@@ -425,7 +426,7 @@ def start(
     settings = NodeSettings(
         directory=data,
         name=shown,
-        memory_bytes=memory,
+        memory_bytes=memory or memory_bytes(RealWorld.memory_bytes()),
         sql_memory_bytes=sql_memory or sql_memory_bytes(RealWorld.memory_bytes()),
         join=tuple(entry for entry in join if isinstance(entry, Address)),
         discovery=tuple(entry for entry in join if isinstance(entry, Source)),

@@ -2,7 +2,13 @@
 
 import pytest
 
-from phantomdb.base.settings import SQL_MEMORY_BYTES_MIN, NodeSettings, sql_memory_bytes
+from phantomdb.base.settings import (
+    MEMORY_BYTES_MIN,
+    SQL_MEMORY_BYTES_MIN,
+    NodeSettings,
+    memory_bytes,
+    sql_memory_bytes,
+)
 
 
 @pytest.mark.parametrize("name", ["n1", "node-1.example", "N_1", "x" * 63])
@@ -27,3 +33,8 @@ def test_a_directory_lends_what_of_its_name_is_one(directory: str, name: str) ->
 def test_statements_may_hold_a_quarter_of_the_machine_and_never_less_than_they_need() -> None:
     assert sql_memory_bytes(24 << 30) == 6 << 30
     assert sql_memory_bytes(1 << 20) == SQL_MEMORY_BYTES_MIN
+
+
+def test_the_engine_gets_an_eighth_of_the_machine():
+    assert memory_bytes(24 << 30) == 3 << 30
+    assert memory_bytes(1 << 20) == MEMORY_BYTES_MIN
