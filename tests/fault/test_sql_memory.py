@@ -204,7 +204,8 @@ def test_clients_that_want_many_times_the_memory_are_answered_or_refused_and_no_
         with silent_clients(cluster.nodes):
             told = ask_all_at_once(cluster, cluster.nodes)
             assert_bounded(cluster, told, "all through all, beside clients that read nothing")
-        assert CLIENTS * SORT_BYTES < 4 * SQL_BYTES or told.refused, "nobody wanted too much"
+        spilled = metric(leader, "phantomdb_spill_bytes_written_total")
+        assert CLIENTS * SORT_BYTES < 4 * SQL_BYTES or spilled, "nobody wanted too much"
         wait_until_nothing_is_held(cluster)
         # A refused statement frees memory, but none is sure to get it. Now enough is free.
         for node in cluster.nodes:

@@ -89,6 +89,11 @@ impl States {
         Self { phase, ..self }
     }
 
+    /// Drops all groups.
+    pub fn clear(&mut self) {
+        (self.vectors, self.heap_bytes) = (Self::new(self.aggregate).vectors, 0);
+    }
+
     /// What is computed.
     pub fn aggregate(&self) -> &'static Aggregate {
         self.aggregate

@@ -58,6 +58,7 @@ impl IntegerSum {
 }
 
 impl NumericSum {
+    #[inline]
     pub fn add(&mut self, value: &Numeric) -> Result<()> {
         self.count += 1;
         self.sum = self.sum.add(value)?;

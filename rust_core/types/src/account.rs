@@ -8,6 +8,7 @@
 //!   together could all fail before one finishes.
 //! - The last sixteenth is for small shares: half of it for queries over few rows, all of it for
 //!   one-off reservations (`resize`). Point statements thus keep running beside large queries.
+//! - Operators that can spill stop well below those limits (`spare`), so that others do not fail.
 //! - Memory that cannot be refused, such as the rows that a commit returns, is counted (`count`)
 //!   even beyond the limit. The caller must state what bounds it.
 //!
@@ -15,6 +16,8 @@
 
 use phantom_base::sync::{Arc, AtomicU64, AtomicUsize, Mutex, Ordering};
 use phantom_base::{Error, Result, Set, sqlstate};
+
+use crate::SpillFiles;
 
 /// The largest share that may draw on what is kept for small ones, in bytes.
 const SMALL_BYTES: usize = 64 << 10;
@@ -35,6 +38,7 @@ pub struct Account {
     peak: AtomicUsize,
     refused: AtomicU64,
     line: Mutex<Line>,
+    spill_files: Option<Box<dyn SpillFiles>>,
 }
 
 /// Queries that hold more than a little, in the order in which they came.
@@ -53,10 +57,11 @@ pub struct Share {
     place: Option<u64>,
 }
 
-/// What a query may hold: a bound of its own, and the account that it draws on.
+/// What a query may hold.
 #[derive(Clone, Debug)]
 pub struct QueryMemory {
-    /// Bytes of one query.
+    /// Bytes of the values that it computes at once, and of the rows that it holds back. Without an
+    /// account, also of its operators.
     pub bytes: usize,
     /// The account; none where nobody shares, as in tests of one query.
     pub account: Option<Arc<Account>>,
@@ -65,9 +70,26 @@ pub struct QueryMemory {
 impl Account {
     /// An account of `limit` bytes, none of them held.
     pub fn new(limit: usize) -> Arc<Self> {
+        Self::with_spill_files(limit, None)
+    }
+
+    /// Like `new`, with files for the rows that do not fit.
+    pub fn with_spill_files(limit: usize, spill_files: Option<Box<dyn SpillFiles>>) -> Arc<Self> {
         let (held, peak) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let (refused, line) = (AtomicU64::new(0), Mutex::new(Line::default()));
-        Arc::new(Self { limit, held, peak, refused, line })
+        Arc::new(Self { limit, held, peak, refused, line, spill_files })
+    }
+
+    /// The files for the rows that do not fit.
+    pub fn spill_files(&self) -> Option<&dyn SpillFiles> {
+        self.spill_files.as_deref()
+    }
+
+    /// The bytes that an operator may hold before it spills, if it holds `own` now. All of them
+    /// together stay below five eighths of the limit, and each leaves a quarter for the next.
+    pub fn spare(&self, own: usize) -> usize {
+        let others = self.held().saturating_sub(own);
+        (self.limit / 8 * 5).saturating_sub(others) / 4 * 3
     }
 
     /// Bytes that can be held.

@@ -38,6 +38,7 @@ mod meter;
 pub mod numeric;
 mod registered;
 mod sequences;
+mod spill;
 mod type_id;
 
 pub use account::{Account, QueryMemory, Share};
@@ -55,4 +56,5 @@ pub use registered::{
     Securable, Sizes, TEMPORARY, is_temporary, quoted, with_type_names,
 };
 pub use sequences::{SequenceBounds, SequenceNews, SequenceValues, has_used_up_values};
+pub use spill::{SpillFile, SpillFiles};
 pub use type_id::{Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, TypeId};

@@ -18,6 +18,7 @@ impl LevelCursor {
         Self { tables, cache, access, open: None }
     }
 
+    #[inline]
     pub fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
         self.open.as_ref()?.1.entry()
     }
@@ -60,10 +61,11 @@ impl LevelCursor {
         self.skip_backward()
     }
 
+    #[inline]
     pub fn next(&mut self) -> Result<()> {
         let (_, cursor) = self.open.as_mut().expect("next is asked of a cursor on an entry");
         cursor.next()?;
-        self.skip_forward()
+        if cursor.entry().is_some() { Ok(()) } else { self.skip_forward() }
     }
 
     pub fn prev(&mut self) -> Result<()> {

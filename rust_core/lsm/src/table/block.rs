@@ -170,6 +170,12 @@ pub(crate) struct Hit {
 }
 
 impl Block {
+    /// Touches each cache line, for a scan. These loads overlap, unlike those of parsing, where each
+    /// entry's position depends on the one before.
+    pub fn preload(&self) {
+        std::hint::black_box(self.bytes.iter().step_by(64).take(128).fold(0, |all, it| all ^ it));
+    }
+
     /// Wraps a decompressed block; `None` if its restart count is invalid.
     pub fn new(bytes: Vec<u8>) -> Option<Self> {
         let (_, count) = bytes.split_last_chunk::<4>()?;

@@ -157,13 +157,18 @@ impl TableCursor {
         if self.valid { self.prev() } else { self.seek_last() }
     }
 
+    #[inline]
     pub fn next(&mut self) -> Result<()> {
         let (i, block) = self.block.as_ref().expect("next is asked of a cursor on an entry");
         if self.place.end < block.end() {
             let end = self.place.end;
             return self.place.go(block, end).ok_or_else(|| self.corrupt());
         }
-        self.enter_first(i + 1)
+        self.enter_first(i + 1)?;
+        if let Some((_, block)) = &self.block {
+            block.preload();
+        }
+        Ok(())
     }
 
     pub fn prev(&mut self) -> Result<()> {

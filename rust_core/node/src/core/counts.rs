@@ -42,6 +42,8 @@ impl NodeCore {
             ("sql_memory_bytes", self.memory.held() as u64),
             ("sql_memory_limit_bytes", self.memory.limit() as u64),
             ("sql_memory_refused", self.memory.refused()),
+            ("spill_bytes", self.spills.held_bytes()),
+            ("spill_bytes_written", self.spills.written_bytes()),
             ("elections_by_silence", elections.by(ElectionCause::Silence)),
             ("elections_by_support_withdrawn", elections.by(ElectionCause::SupportWithdrawn)),
             ("elections_by_handover", elections.by(ElectionCause::Handover)),

@@ -31,6 +31,7 @@ mod leaders;
 mod records;
 mod replicas;
 mod role_status;
+mod spill;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -59,8 +60,8 @@ use crate::runtime::{Pool, Runtime};
 use crate::session::{Below, Logins, SessionEvent, SessionId, Sessions};
 use crate::span::{RemoteReads, Resources, Spans};
 
-/// The memory limit of one query in bytes; operators cannot spill to disk.
-const QUERY_MEMORY_BYTES: usize = 256 << 20;
+/// The limit on the values that a query computes at once, and on the rows that it holds back.
+const QUERY_VALUES_BYTES: usize = 256 << 20;
 /// Freed statement memory is returned to the system only from this amount on, since that takes
 /// milliseconds.
 const TRIMMED_BYTES: usize = 64 << 20;
@@ -119,6 +120,7 @@ pub struct NodeCore {
     collection: Collection,
     /// The memory account of all statements on this node.
     memory: Arc<Account>,
+    spills: spill::SpillDirectory,
     /// Disk calls that have not returned.
     disk: Arc<Pending>,
     pending: Effects,
@@ -156,6 +158,8 @@ impl NodeCore {
         clock: Arc<dyn Clock>,
         mut random: Box<dyn Random>,
     ) -> Result<Self, Error> {
+        // A slow spill delays only its query, so it does not count as a stalled disk.
+        let spills = spill::SpillDirectory::new(Arc::clone(&fs), dir);
         let watched = WatchedFs::new(fs, Arc::clone(&clock));
         let (disk, opened_at) = (watched.pending(), clock.monotonic_ns());
         let catalog = Catalog::default();
@@ -189,9 +193,10 @@ impl NodeCore {
         catalog.place(groups::placement(&replication));
         catalog.load(&engine)?;
         records::begin(&replication, &horizon, &commits, &parts)?;
-        let memory = Account::new(settings.sql_memory_bytes);
+        let memory =
+            Account::with_spill_files(settings.sql_memory_bytes, Some(Box::new(spills.clone())));
         let account = Some(Arc::clone(&memory));
-        let of_query = QueryMemory { bytes: QUERY_MEMORY_BYTES, account };
+        let of_query = QueryMemory { bytes: QUERY_VALUES_BYTES, account };
 
         let mut shared = Shared::new(node, engine, catalog.clone(), horizon, of_query.clone());
         shared.commits = commits;
@@ -224,6 +229,7 @@ impl NodeCore {
             current: Current::new(),
             collection: Collection::new(settings.keep_versions_ns),
             memory,
+            spills,
             disk,
             pending: Effects::default(),
             role_until: 0,

@@ -224,7 +224,9 @@ impl Statement {
         let draws = Draws::of(&mut node.random).at(clock_ms);
         draws.add(self.values.clone());
         let meter = Meter::of_query(&node.memory, Arc::clone(&self.is_cancelled));
-        let has_choice = planned.tables.len() > 1 || planned.query.analysis.is_some();
+        let has_choice = planned.tables.len() > 1
+            || planned.query.has_join()
+            || planned.query.analysis.is_some();
         let (overlay, _) = self.query.written_in(GroupId::ROWS);
         let input = FragmentInput {
             query: Arc::clone(&planned.query),

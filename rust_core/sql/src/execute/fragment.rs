@@ -153,7 +153,8 @@ impl Fragment {
             defers,
             counts: analyzed.as_ref().map(|analyzed| analyzed.counts.clone()),
             known,
-            has_outer: false,
+            first_outer: None,
+            transient: Arc::default(),
             locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
         };
         let mut memory = Memory::new(&inputs.memory);

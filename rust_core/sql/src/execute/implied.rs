@@ -215,6 +215,16 @@ fn not_null(condition: &Expr) -> Option<&Expr> {
     }
 }
 
+/// Whether a condition drops the rows in which all columns of these relations are NULL.
+pub(in crate::execute) fn rejects_nulls_of(condition: &Expr, relations: &Set<u16>) -> bool {
+    condition.any(&mut |expr| match &expr.kind {
+        ExprKind::Column { relation, .. } => {
+            relations.contains(relation) && rules_out_null(condition, expr)
+        }
+        _ => false,
+    })
+}
+
 /// Whether something is not NULL in any row of which a condition is true.
 fn rules_out_null(condition: &Expr, of: &Expr) -> bool {
     match &condition.kind {

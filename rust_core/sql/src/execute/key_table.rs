@@ -15,9 +15,8 @@ const SLOTS_MIN: usize = 16;
 pub(super) struct KeyTable {
     bytes: Vec<u8>,
     ends: Vec<usize>,
-    hashes: Vec<u64>,
-    /// 1 + number of a key, or 0.
-    slots: Vec<u32>,
+    /// 32 bits of a key's hash and 1 + its number, or zeros. Other keys are passed without a read.
+    slots: Vec<(u32, u32)>,
 }
 
 impl KeyTable {
@@ -31,15 +30,14 @@ impl KeyTable {
         if (self.len() + 1) * 2 > self.slots.len() {
             self.grow();
         }
-        let hash = xxh3_64(key);
+        let hash = xxh3_64(key) as u32;
         match self.probe(hash, key) {
             Ok(number) => (number, false),
             Err(slot) => {
                 let number = u32::try_from(self.len()).expect("memory ends before numbers do");
                 self.bytes.extend_from_slice(key);
                 self.ends.push(self.bytes.len());
-                self.hashes.push(hash);
-                *self.slots.get_mut(slot).expect("a probe stays in the table") = number + 1;
+                *self.slots.get_mut(slot).expect("a probe stays in the table") = (hash, number + 1);
                 (number, true)
             }
         }
@@ -50,34 +48,31 @@ impl KeyTable {
         if self.slots.is_empty() {
             return None;
         }
-        self.probe(xxh3_64(key), key).ok()
+        self.probe(xxh3_64(key) as u32, key).ok()
     }
 
     /// Bytes of memory, for accounts.
     pub fn size_bytes(&self) -> usize {
-        self.bytes.capacity()
-            + self.ends.capacity() * size_of::<usize>()
-            + self.hashes.capacity() * size_of::<u64>()
-            + self.slots.capacity() * size_of::<u32>()
+        // Capacity that was never written to takes no memory.
+        self.bytes.len() + size_of_val(self.ends.as_slice()) + size_of_val(self.slots.as_slice())
     }
 
     /// The number of the key, or the free slot where it belongs.
-    fn probe(&self, hash: u64, key: &[u8]) -> Result<u32, usize> {
+    fn probe(&self, hash: u32, key: &[u8]) -> Result<u32, usize> {
         let mask = self.slots.len() - 1;
         let mut slot = hash as usize & mask;
         loop {
-            let Some(number) = self.slots.get(slot).and_then(|taken| taken.checked_sub(1)) else {
-                return Err(slot);
-            };
-            let at = number as usize;
-            if self.hashes.get(at) == Some(&hash) && is_same(self.key(at), key) {
+            let (found, taken) = *self.slots.get(slot).expect("masked");
+            let Some(number) = taken.checked_sub(1) else { return Err(slot) };
+            if found == hash && is_same(self.key(number as usize), key) {
                 return Ok(number);
             }
             slot = (slot + 1) & mask;
         }
     }
 
-    fn key(&self, at: usize) -> &[u8] {
+    /// The key with a number.
+    pub fn key(&self, at: usize) -> &[u8] {
         let start = at.checked_sub(1).and_then(|before| self.ends.get(before)).copied();
         let end = self.ends.get(at).copied().unwrap_or(0);
         self.bytes.get(start.unwrap_or(0)..end).expect("ends ascend")
@@ -86,13 +81,13 @@ impl KeyTable {
     fn grow(&mut self) {
         let len = (self.slots.len() * 2).max(SLOTS_MIN);
         let mask = len - 1;
-        let mut slots = vec![0_u32; len];
-        for (number, hash) in (1..).zip(&self.hashes) {
+        let mut slots = vec![(0, 0); len];
+        for (hash, number) in self.slots.iter().filter(|(_, taken)| *taken != 0) {
             let mut slot = *hash as usize & mask;
-            while slots.get(slot).is_some_and(|taken| *taken != 0) {
+            while slots.get(slot).is_some_and(|(_, taken)| *taken != 0) {
                 slot = (slot + 1) & mask;
             }
-            *slots.get_mut(slot).expect("masked") = number;
+            *slots.get_mut(slot).expect("masked") = (*hash, *number);
         }
         self.slots = slots;
     }
@@ -117,6 +112,42 @@ pub(super) fn row_key<'a>(
         codec::key::encode_column(value, out);
     }
     has_null
+}
+
+/// A hash for each row over `columns`; rows with equal keys have equal hashes.
+pub(super) fn hash_rows<'a>(
+    columns: impl IntoIterator<Item = &'a Column>,
+    rows: usize,
+) -> Vec<u64> {
+    fn integers<T: Copy + Into<i64>>(hashes: &mut [u64], values: &[T], column: &Column) {
+        for (row, (hash, value)) in hashes.iter_mut().zip(values).enumerate() {
+            let value = if column.is_null(row) { i64::MIN } else { (*value).into() };
+            *hash = mix(*hash, value.cast_unsigned());
+        }
+    }
+    let (mut hashes, mut key) = (vec![0; rows], Vec::new());
+    for column in columns {
+        match column.values() {
+            Values::Int2(values) => integers(&mut hashes, values, column),
+            Values::Int4(values) => integers(&mut hashes, values, column),
+            Values::Int8(values) => integers(&mut hashes, values, column),
+            _ => {
+                for (row, hash) in hashes.iter_mut().enumerate() {
+                    row_key([column], row, &mut key);
+                    *hash = mix(*hash, xxh3_64(&key));
+                }
+            }
+        }
+    }
+    hashes
+}
+
+/// Mixes a value into a hash, with the finaliser of `SplitMix64`.
+pub(super) fn mix(hash: u64, value: u64) -> u64 {
+    let mut bits = (hash ^ value).wrapping_add(0x9E37_79B9_7F4A_7C15);
+    bits = (bits ^ bits >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+    bits = (bits ^ bits >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
+    bits ^ bits >> 31
 }
 
 /// For each of so many rows, whether it surely has the key of the row before; no key is written for that.

@@ -1,18 +1,22 @@
 //! A fragment's memory account. Operators reserve memory before they buffer rows. Reservations are
 //! drawn from the node's account in increments, and released with the fragment.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{QueryMemory, Share};
+use phantom_types::{Account, QueryMemory, Share, SpillFile};
 
-/// Columns and tables number rows in 32 bits and texts by 32-bit ends, so no account is larger.
-const LIMIT_BYTES_MAX: usize = 2 << 30;
+/// Columns and tables number rows in 32 bits and texts by 32-bit ends, so no operator holds more.
+const OPERATOR_BYTES_MAX: usize = 2 << 30;
+/// No operator spills less, however full the account is.
+const SPILLED_BYTES_MIN: usize = 1 << 20;
 
 /// What a fragment holds and may hold, in bytes.
 #[derive(Debug)]
 pub(super) struct Memory {
     used: usize,
-    limit: usize,
+    of: QueryMemory,
     share: Share,
+    spilled: u64,
 }
 
 /// What one operator holds.
@@ -25,12 +29,12 @@ pub(super) struct Reservation {
 impl Memory {
     /// What a query may hold, none of it held.
     pub fn new(memory: &QueryMemory) -> Self {
-        Self { used: 0, limit: memory.bytes.min(LIMIT_BYTES_MAX), share: memory.share() }
+        Self { used: 0, of: memory.clone(), share: memory.share(), spilled: 0 }
     }
 
-    /// Bytes that are not held.
+    /// Bytes that the values of expressions may take.
     pub fn free(&self) -> usize {
-        self.limit - self.used
+        if self.of.account.is_some() { self.of.bytes } else { self.of.bytes - self.used }
     }
 
     /// Lets a reservation be of `bytes`, more or fewer than before.
@@ -40,16 +44,64 @@ impl Memory {
     /// was.
     pub fn resize(&mut self, reservation: &mut Reservation, bytes: usize) -> Result<()> {
         let others = self.used - reservation.held;
-        if bytes > self.limit - others {
-            let (operator, limit) = (reservation.operator, self.limit);
+        let exceeded = if bytes > OPERATOR_BYTES_MAX {
+            Some((OPERATOR_BYTES_MAX, "an operator"))
+        } else {
+            let is_alone = self.of.account.is_none();
+            (is_alone && bytes > self.of.bytes - others).then_some((self.of.bytes, "a query"))
+        };
+        if let Some((limit, of)) = exceeded {
+            let operator = reservation.operator;
             return Err(Error::new(sqlstate::OUT_OF_MEMORY, "out of memory")
-                .with_detail(format!("{operator} needs more than the {limit} bytes of a query."))
-                .with_hint("Select fewer rows or columns, or raise the memory of a query."));
+                .with_detail(format!("{operator} needs more than the {limit} bytes of {of}."))
+                .with_hint("Select fewer rows or columns."));
         }
         self.share.cover(others + bytes)?;
         self.used = others + bytes;
         reservation.held = bytes;
         Ok(())
+    }
+
+    /// Like `resize`, for an operator that can spill. False means that it should; the reservation then
+    /// stays as it was.
+    ///
+    /// # Errors
+    /// As `resize`, for a size that is not worth spilling or if there are no spill files.
+    pub fn try_resize(&mut self, reservation: &mut Reservation, bytes: usize) -> Result<bool> {
+        if bytes > reservation.held && bytes > self.spare_beside(reservation.held) {
+            return Ok(false);
+        }
+        self.resize(reservation, bytes).map(|()| true)
+    }
+
+    /// The bytes that an operator which holds nothing could take without spilling.
+    pub fn spare_bytes(&self) -> usize {
+        self.spare_beside(0)
+    }
+
+    fn spare_beside(&self, own: usize) -> usize {
+        let account = self.of.account.as_ref().filter(|it| it.spill_files().is_some());
+        let spare = |it: &Arc<Account>| it.spare(own).min(OPERATOR_BYTES_MAX / 4 * 3);
+        account.map_or(usize::MAX, spare).max(SPILLED_BYTES_MIN)
+    }
+
+    /// Creates a temporary file, after `try_resize` has refused.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn spill_file(&self) -> Result<Arc<dyn SpillFile>> {
+        let files = self.of.account.as_deref().and_then(Account::spill_files);
+        Ok(files.expect("without files nothing is told to spill").create()?.into())
+    }
+
+    /// Counts bytes that were written to a temporary file.
+    pub fn count_spilled(&mut self, bytes: usize) {
+        self.spilled += bytes as u64;
+    }
+
+    /// The bytes that were written to temporary files.
+    pub fn spilled_bytes(&self) -> u64 {
+        self.spilled
     }
 
     /// Holds nothing: whoever had reservations is gone.
@@ -68,8 +120,6 @@ impl Reservation {
 
 #[cfg(test)]
 mod tests {
-    use phantom_types::Account;
-
     use super::*;
 
     #[test]

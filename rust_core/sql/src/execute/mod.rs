@@ -20,6 +20,7 @@ mod op;
 mod plan;
 mod program;
 pub mod scalar;
+mod spill;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +28,7 @@ pub(crate) use check::check_row;
 pub use explain::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use fragment::{Finished, Fragment, FragmentInput, Step};
 pub use op::{Exchange, Gathered};
+pub(crate) use program::is_equality;
 pub use program::same_keys;
 
 use phantom_base::sync::Arc;

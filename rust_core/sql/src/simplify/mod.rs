@@ -2,6 +2,7 @@
 //! run once per row, and its conditions reach the scans.
 //!
 //! - `pull_up`: a subquery of FROM that only filters and computes becomes part of the query around it.
+//! - `factor`: conditions that all arms of an OR share move out of it.
 //! - `semi_join`: EXISTS and IN among the conditions of WHERE become joins that keep rows with a partner,
 //!   NOT EXISTS those without.
 //! - `push_down`: conditions move into subqueries of FROM that lock rows, and into LATERAL items of outer joins.
@@ -9,6 +10,7 @@
 //!
 //! Relations have one number in the whole statement, so parts move without being renamed.
 
+mod factor;
 mod pull_up;
 mod push_down;
 mod semi_join;
@@ -23,6 +25,7 @@ pub fn simplify(query: &mut Query) {
     push_down::into_locking_subqueries(query);
     query.for_each_query_mut(&mut simplify);
     pull_up::pull_up(query);
+    factor::factor(query);
     push_down::into_lateral_items(query);
     semi_join::semi_join(query);
 }

@@ -47,29 +47,37 @@ fn joinable(condition: &Expr) -> Option<(JoinKind, &Subquery)> {
         && query.offset.is_none()
         && query.locks.is_empty()
         && !query.draws();
-    let mut conditions = query.filter.iter().chain(query.targets.iter().map(|target| &target.expr));
+    // A join cannot run subqueries for pairs, but the scans of its right side can.
+    let is_for_pairs = |it: &Expr| it.has_subquery() && reads_outer(it, subquery);
+    let mut conditions = query.filter.iter().flat_map(|filter| match &filter.kind {
+        ExprKind::And(of) => of.as_slice(),
+        _ => std::slice::from_ref(filter),
+    });
     let fits = is_asked_for_a_row
         && is_simple
-        && !conditions.any(Expr::has_subquery)
+        && !conditions.any(is_for_pairs)
+        && !query.targets.iter().any(|target| target.expr.has_subquery())
         && !subquery.nested.outer.iter().any(|outer| outer.value.has_subquery())
         && is_apart(query, subquery);
     fits.then_some((kind, &**subquery))
 }
 
+/// Whether an expression inside a subquery reads the rows around it.
+fn reads_outer(expr: &Expr, subquery: &Subquery) -> bool {
+    let outer = &subquery.nested.outer;
+    expr.any(&mut |expr| match expr.kind {
+        ExprKind::Column { relation, attnum } => {
+            outer.iter().any(|outer| (outer.relation, outer.attnum) == (relation, attnum))
+        }
+        _ => false,
+    })
+}
+
 /// Whether FROM of the query reads nothing of the rows around it.
 fn is_apart(query: &Query, subquery: &Subquery) -> bool {
-    let outer = &subquery.nested.outer;
-    let reads = |expr: &Expr| {
-        expr.any(&mut |expr| match expr.kind {
-            ExprKind::Column { relation, attnum } => {
-                outer.iter().any(|outer| (outer.relation, outer.attnum) == (relation, attnum))
-            }
-            _ => false,
-        })
-    };
     let from = Query::select(query.from.clone(), Vec::new());
     let mut is_apart = true;
-    from.for_each_expr(&mut |expr| is_apart &= !reads(expr));
+    from.for_each_expr(&mut |expr| is_apart &= !reads_outer(expr, subquery));
     from.for_each_part(&mut |part| is_apart &= Nested::of(part.clone()).outer.is_empty());
     is_apart
 }

@@ -18,8 +18,9 @@ mod stored;
 use phantom_base::sync::Arc;
 use phantom_types::{Datum, TypeId, codec};
 
-use crate::catalog::{CATALOG_SET, CatalogSnapshot, Table};
+use crate::catalog::{CATALOG_SET, CatalogSnapshot, Column, Table};
 use crate::schema::Step;
+use crate::system::NOBODYS;
 
 pub(crate) use figures::figures;
 pub(crate) use sample::Sample;
@@ -36,6 +37,8 @@ pub(crate) const BY_OID: &str = "pg_statistic";
 const GROWTH_MAX: u64 = 4;
 /// A table of so many bytes is small, whatever it was.
 const SMALL_BYTES: u64 = 1 << 20;
+/// The size from which a table without statistics can make a bad join order slow.
+const GUESSED_FROM_BYTES: u64 = 128 << 10;
 /// Bytes of a page, in which PostgreSQL tells sizes.
 const PAGE_BYTES: f64 = 8192.0;
 
@@ -156,19 +159,43 @@ impl CatalogSnapshot {
         self.statistics_by_oid(table.oid)
     }
 
-    /// What is known of tables that take so many bytes now. Of one that has grown far beyond what was seen that is
-    /// nothing any more.
+    /// Estimates for tables that take so many bytes now.
+    ///
+    /// If a table has no statistics or has outgrown them, its rows are guessed from its size, and
+    /// `Statistics::rows` is `None`. That is not worth doing if all of the tables are small.
     pub fn known(
         &self,
         tables: &[Arc<Table>],
         size_bytes: impl Fn(&Table) -> Option<u64>,
     ) -> Vec<Option<Known>> {
-        let known = |table: &Arc<Table>| {
-            let of = Arc::clone(self.statistics(table)?);
-            let most = of.stored_bytes.max(SMALL_BYTES) * GROWTH_MAX;
-            let rows = of.rows.filter(|_| size_bytes(table).is_none_or(|now| now <= most))?;
-            Some(Known { rows, of })
+        let size = |table: &Arc<Table>| (table.colocation != NOBODYS).then(|| size_bytes(table))?;
+        let sizes: Vec<Option<u64>> = tables.iter().map(size).collect();
+        let has_large = sizes.iter().flatten().any(|bytes| *bytes > GUESSED_FROM_BYTES);
+        let known = |(table, now): (&Arc<Table>, Option<u64>)| {
+            let of = self.statistics(table);
+            let is_current = |of: &&Arc<Statistics>| {
+                now.is_none_or(|now| now <= of.stored_bytes.max(SMALL_BYTES) * GROWTH_MAX)
+            };
+            if let Some(of) = of.filter(is_current)
+                && let Some(rows) = of.rows.filter(|rows| *rows > 0.0 || !has_large)
+            {
+                return Some(Known { rows, of: Arc::clone(of) });
+            }
+            let now = now.filter(|_| has_large)?;
+            Some(Known::guessed(table, now))
         };
-        tables.iter().map(known).collect()
+        tables.iter().zip(sizes).map(known).collect()
+    }
+}
+
+impl Known {
+    #[expect(clippy::cast_precision_loss, reason = "it is a guess")]
+    fn guessed(table: &Table, stored_bytes: u64) -> Self {
+        /// The bytes of a row's key and version, and of a value of variable length.
+        const UNKNOWN_BYTES: u64 = 16;
+        let width = |column: &Column| u64::try_from(column.ty.length()).unwrap_or(UNKNOWN_BYTES);
+        let row_bytes = UNKNOWN_BYTES + table.columns.iter().map(width).sum::<u64>();
+        let of = Statistics { rows: None, bytes: 0.0, stored_bytes, columns: Vec::new() };
+        Self { rows: (stored_bytes / row_bytes).max(1) as f64, of: Arc::new(of) }
     }
 }

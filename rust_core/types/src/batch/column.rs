@@ -397,7 +397,9 @@ impl Column {
         if from.is_null(row) {
             return self.push_null();
         }
-        if let (Values::Text(to), Values::Text(from)) = (&mut self.values, &from.values) {
+        if let (Values::Text(to), Values::Text(from)) | (Values::Padded(to), Values::Padded(from)) =
+            (&mut self.values, &from.values)
+        {
             to.push(from.get(row));
             self.nulls.push(false);
         } else {

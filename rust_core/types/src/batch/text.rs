@@ -13,6 +13,12 @@ impl TextVector {
         Self { bytes: String::new(), ends: Vec::with_capacity(rows) }
     }
 
+    /// Texts from their bytes and ascending ends; `None` unless each is UTF-8.
+    pub(crate) fn from_utf8(bytes: Vec<u8>, ends: Vec<u32>) -> Option<Self> {
+        let bytes = String::from_utf8(bytes).ok()?;
+        ends.iter().all(|end| bytes.is_char_boundary(*end as usize)).then_some(Self { bytes, ends })
+    }
+
     /// How many texts.
     pub fn len(&self) -> usize {
         self.ends.len()

@@ -2,6 +2,7 @@
 //! needs a new format number.
 
 mod array;
+pub mod columns;
 pub mod key;
 pub mod row;
 mod value;

@@ -18,7 +18,7 @@ use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::value::{fixed_width, read_fixed, read_variable, write_fixed, write_variable};
-use crate::{Batch, Column, Datum, Nulls, TypeId, Values};
+use crate::{Batch, Column, Datum, Nulls, Numeric, TextVector, TypeId, Values};
 
 /// The number of this format, in each row.
 pub const FORMAT: u8 = 1;
@@ -202,6 +202,11 @@ impl RowLayout {
         {
             return Ok(Column::from_parts(ty, values, nulls_of(rows, column, count)));
         }
+        if let (Place::Variable(index), true) = (self.places[column], has_all)
+            && let Some(values) = self.variables_of(ty, rows, (column, index), count)?
+        {
+            return Ok(Column::from_parts(ty, values, nulls_of(rows, column, count)));
+        }
         let mut out = Column::with_capacity(ty, count);
         for Alike { shape, rows } in rows {
             for bytes in *rows {
@@ -218,6 +223,41 @@ impl RowLayout {
             }
         }
         Ok(out)
+    }
+
+    /// The numerics or texts of a column that all rows have; `None` for other types.
+    fn variables_of(
+        &self,
+        ty: TypeId,
+        rows: &[Alike<'_, '_>],
+        (column, index): (usize, usize),
+        count: usize,
+    ) -> Result<Option<Values>> {
+        let malformed = || corrupt(&format!("has a value that is no {ty}"));
+        let rows = rows.iter().flat_map(|Alike { shape, rows }| {
+            rows.iter().map(|bytes| Row { layout: self, bytes, shape: *shape })
+        });
+        if ty == TypeId::NUMERIC {
+            let mut values = Vec::with_capacity(count);
+            for row in rows {
+                values.push(if row.is_null(column) {
+                    Numeric::ZERO
+                } else {
+                    Numeric::read_stored(row.variable(index)?).ok_or_else(malformed)?
+                });
+            }
+            return Ok(Some(Values::Numeric(values)));
+        }
+        if !ty.is_text() && ty != TypeId::BPCHAR {
+            return Ok(None);
+        }
+        let (mut bytes, mut ends) = (Vec::with_capacity(count * 16), Vec::with_capacity(count));
+        for row in rows {
+            bytes.extend_from_slice(row.variable(index)?);
+            ends.push(u32::try_from(bytes.len()).expect("a column of a batch stays below 4 GiB"));
+        }
+        let texts = TextVector::from_utf8(bytes, ends).ok_or_else(malformed)?;
+        Ok(Some(if ty == TypeId::BPCHAR { Values::Padded(texts) } else { Values::Text(texts) }))
     }
 }
 
@@ -319,6 +359,9 @@ fn is_null(row: &[u8], column: usize) -> bool {
 /// Which rows have NULL in a column that all of them have.
 fn nulls_of(rows: &[Alike<'_, '_>], column: usize, count: usize) -> Nulls {
     let mut nulls = Nulls::none(count);
+    if !rows.iter().any(|alike| alike.rows.iter().any(|row| is_null(row, column))) {
+        return nulls;
+    }
     for (at, row) in rows.iter().flat_map(|rows| rows.rows).enumerate() {
         if is_null(row, column) {
             nulls.set(at);

@@ -44,7 +44,7 @@ six!(by_row: Float4, Float8, |a, b| compare_floats(a.into(), b),
      FLOAT48EQ FLOAT48NE FLOAT48LT FLOAT48LE FLOAT48GT FLOAT48GE);
 six!(by_row: Float8, Float4, |a, b| compare_floats(a, b.into()),
      FLOAT84EQ FLOAT84NE FLOAT84LT FLOAT84LE FLOAT84GT FLOAT84GE);
-six!(by_row: Padded, Padded, |a, b| unpadded(a).as_bytes().cmp(unpadded(b).as_bytes()),
+six!(binary: Padded, Padded, |a, b| unpadded(a).as_bytes().cmp(unpadded(b).as_bytes()),
      BPCHAREQ BPCHARNE BPCHARLT BPCHARLE BPCHARGT BPCHARGE);
 six!(by_row: Char, Char, |a, b| a.cmp(&b), CHAREQ CHARNE CHARLT CHARLE CHARGT CHARGE);
 // Labels of enumerated types are compared by their positions.
@@ -62,7 +62,7 @@ six!(binary: Timestamp, Timestamp, |a, b| a.cmp(&b),
 six!(by_row: Time, Time, |a, b| a.cmp(&b), TIME_EQ TIME_NE TIME_LT TIME_LE TIME_GT TIME_GE);
 six!(by_row: Span, Span, |a, b| a.compare(b),
      INTERVAL_EQ INTERVAL_NE INTERVAL_LT INTERVAL_LE INTERVAL_GT INTERVAL_GE);
-six!(by_row: Date, Timestamp, |a, b| compare_date_timestamp(a, b),
+six!(binary: Date, Timestamp, |a, b| compare_date_timestamp(a, b),
      DATE_EQ_TIMESTAMP DATE_NE_TIMESTAMP DATE_LT_TIMESTAMP
      DATE_LE_TIMESTAMP DATE_GT_TIMESTAMP DATE_GE_TIMESTAMP);
 six!(by_row: Timestamp, Date, |a, b| compare_date_timestamp(b, a).reverse(),

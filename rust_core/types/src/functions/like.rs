@@ -73,6 +73,8 @@ enum Shape<'a> {
     Prefix(&'a str),
     Suffix(&'a str),
     Contains(&'a str),
+    /// A pattern of several parts, and its longest one, which rules out most texts.
+    Parts(&'a str, &'a str),
     Other(&'a str),
 }
 
@@ -83,7 +85,10 @@ impl<'a> Shape<'a> {
         }
         let inner = pattern.trim_start_matches('%').trim_end_matches('%');
         match (inner.contains('%'), pattern.starts_with('%'), pattern.ends_with('%')) {
-            (true, ..) => Self::Other(pattern),
+            (true, ..) => {
+                let longest = inner.split('%').max_by_key(|part| part.len());
+                Self::Parts(pattern, longest.unwrap_or_default())
+            }
             (_, false, false) => Self::Equal(inner),
             (_, false, true) => Self::Prefix(inner),
             (_, true, false) => Self::Suffix(inner),
@@ -97,6 +102,7 @@ impl<'a> Shape<'a> {
             Self::Prefix(part) => text.starts_with(part),
             Self::Suffix(part) => text.ends_with(part),
             Self::Contains(part) => text.contains(part),
+            Self::Parts(pattern, part) => text.contains(part) && like(text, pattern, meter)?,
             Self::Other(pattern) => return like(text, pattern, meter),
         })
     }

@@ -13,7 +13,15 @@ pub(super) const DISPLAY_SCALE_MAX: i64 = 1000;
 
 impl Numeric {
     /// `self + other`; 22003 when too long.
+    #[inline]
     pub fn add(&self, other: &Self) -> Result<Self> {
+        match self.aligned_small(other) {
+            Some((a, b, scale)) => Ok(Self::short(a + b, scale)),
+            None => self.add_any(other),
+        }
+    }
+
+    fn add_any(&self, other: &Self) -> Result<Self> {
         use Parts::{Long, NaN, NegativeInfinity, PositiveInfinity, Short};
         match (self.parts(), other.parts()) {
             (Short(a, s), Short(b, t)) => {
@@ -39,8 +47,12 @@ impl Numeric {
     }
 
     /// `self - other`; 22003 when too long.
+    #[inline]
     pub fn subtract(&self, other: &Self) -> Result<Self> {
-        self.add(&other.negate())
+        match self.aligned_small(other) {
+            Some((a, b, scale)) => Ok(Self::short(a - b, scale)),
+            None => self.add_any(&other.negate()),
+        }
     }
 
     /// `self * other`; 22003 when too long.
@@ -49,7 +61,18 @@ impl Numeric {
     }
 
     /// `multiply` within a meter: digits times digits is what it costs.
+    #[inline]
     pub fn multiply_within(&self, other: &Self, meter: &Meter) -> Result<Self> {
+        match (self.small(), other.small()) {
+            // The product is at most 2^126, which has 38 digits.
+            (Some((a, s)), Some((b, t))) if s + t <= SCALE_MAX => {
+                Ok(Self::short(i128::from(a) * i128::from(b), s + t))
+            }
+            _ => self.multiply_any(other, meter),
+        }
+    }
+
+    fn multiply_any(&self, other: &Self, meter: &Meter) -> Result<Self> {
         if let (Parts::Short(a, s), Parts::Short(b, t)) = (self.parts(), other.parts())
             && s + t <= SCALE_MAX
             && let Some(product) = a.checked_mul(b)

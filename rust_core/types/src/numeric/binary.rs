@@ -120,7 +120,20 @@ impl Numeric {
     }
 
     /// Reads the row form, which ends with the slice; `None` if these bytes are none.
+    #[inline]
     pub fn read_stored(bytes: &[u8]) -> Option<Self> {
+        let (head, body) = bytes.split_first_chunk::<2>()?;
+        let head = u16::from_le_bytes(*head);
+        if head >> KIND_SHIFT != KIND_SHORT || body.len() > size_of::<i64>() {
+            return Self::read_wide(bytes);
+        }
+        let sign = -i64::from(body.last().is_some_and(|byte| byte & 0x80 != 0));
+        let value = body.iter().rev().fold(sign, |value, byte| value << 8 | i64::from(*byte));
+        Some(Self(Form::Short { high: sign, low: value as u64, scale: head }))
+    }
+
+    /// Reads any row form.
+    fn read_wide(bytes: &[u8]) -> Option<Self> {
         let (head, body) = bytes.split_first_chunk::<2>()?;
         let head = u16::from_le_bytes(*head);
         let scale = u32::from(head) & SCALE_MAX;

@@ -78,6 +78,7 @@ impl Numeric {
     /// Below all finite values.
     pub const NEGATIVE_INFINITY: Self = Self(Form::NegativeInfinity);
 
+    #[inline]
     const fn short(coefficient: i128, scale: u32) -> Self {
         assert!(coefficient.unsigned_abs() < POWERS_OF_TEN[38] as u128 && scale <= SCALE_MAX);
         Self(Form::Short {
@@ -88,6 +89,7 @@ impl Numeric {
     }
 
     /// `coefficient / 10^scale`; `scale` is at most 16,383.
+    #[inline]
     pub fn from_i128(coefficient: i128, scale: u32) -> Self {
         if coefficient.unsigned_abs() < POWERS_OF_TEN[38] as u128 {
             return Self::short(coefficient, scale);
@@ -134,7 +136,12 @@ impl Numeric {
     }
 
     /// PostgreSQL's order: -Infinity, finite, Infinity, NaN; display scale does not count.
+    #[inline]
     pub fn compare(&self, other: &Self) -> Ordering {
+        self.aligned_small(other).map_or_else(|| self.compare_any(other), |(a, b, _)| a.cmp(&b))
+    }
+
+    fn compare_any(&self, other: &Self) -> Ordering {
         match (self.parts(), other.parts()) {
             (Parts::Short(a, s), Parts::Short(b, t)) => compare_short(a, s, b, t),
             (a, b) => a.rank().cmp(&b.rank()).then_with(|| match (self.big(), other.big()) {
@@ -145,6 +152,7 @@ impl Numeric {
     }
 
     /// Bytes of memory, for accounts.
+    #[inline]
     pub fn size_bytes(&self) -> usize {
         size_of::<Self>()
             + match &self.0 {
@@ -153,6 +161,32 @@ impl Numeric {
             }
     }
 
+    /// The coefficient and the scale, if the coefficient fits 64 bits: arithmetic's fast path.
+    #[inline]
+    fn small(&self) -> Option<(i64, u32)> {
+        match self.0 {
+            Form::Short { high, low, scale } if high == low as i64 >> 63 => {
+                Some((low as i64, scale.into()))
+            }
+            _ => None,
+        }
+    }
+
+    /// Both coefficients at the larger scale, if they are small. Their sum is then short.
+    #[inline]
+    fn aligned_small(&self, other: &Self) -> Option<(i128, i128, u32)> {
+        let ((a, s), (b, t)) = (self.small()?, other.small()?);
+        let raise = |value: i64, by: u32| {
+            (by <= 18).then(|| i128::from(value) * i128::from(POWERS_OF_TEN[by as usize] as i64))
+        };
+        match s.cmp(&t) {
+            Ordering::Equal => Some((a.into(), b.into(), s)),
+            Ordering::Less => Some((raise(a, t - s)?, b.into(), t)),
+            Ordering::Greater => Some((a.into(), raise(b, s - t)?, s)),
+        }
+    }
+
+    #[inline]
     fn parts(&self) -> Parts<'_> {
         match &self.0 {
             Form::Short { high, low, scale } => {

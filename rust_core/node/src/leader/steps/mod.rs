@@ -199,8 +199,11 @@ impl GroupLeader {
         let (memory, clock) = (context.shared.memory.clone(), context.shared.clock.clone());
         let active = self.get(request);
         let known = match &active.job {
-            // With one table there is no join order to choose.
-            Job::Steps(job) if job.tables().len() > 1 || job.planned.query.analysis.is_some() => {
+            Job::Steps(job)
+                if job.tables().len() > 1
+                    || job.planned.query.has_join()
+                    || job.planned.query.analysis.is_some() =>
+            {
                 context.shared.catalog.known(job.tables(), &active.overlay)
             }
             _ => Vec::new(),

@@ -214,7 +214,8 @@ fn what_the_memory_of_statements_has_not_is_refused_and_statements_by_key_go_on_
     let mut cluster = filled();
     let at = leader(&mut cluster);
     let mut client = connected(&mut cluster, at);
-    client.query("SELECT a.v, b.v FROM rows a CROSS JOIN rows b ORDER BY 1, 2");
+    // Unlike a sort, a window cannot spill.
+    client.query("SELECT rank() OVER (ORDER BY a.v, b.v) FROM rows a CROSS JOIN rows b");
     let mut answer = None;
     let mut beside = 0;
     while answer.is_none() {

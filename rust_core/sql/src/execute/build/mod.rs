@@ -8,6 +8,7 @@
 mod derived;
 mod each;
 mod lock;
+mod scan;
 mod subquery;
 mod window;
 mod write;
@@ -24,12 +25,12 @@ use phantom_types::{BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, TypeId};
 use super::estimate::Estimator;
 use super::op::{
     Aggregator, CommonRows, Counts, Distinct, Failures, Filter, HashAggregate, HashJoin, JoinParts,
-    Limit, LockedRows, OneRow, Operator, Order, Probe, Project, Role, ScanParts, Side, Sort, Watch,
-    access, scan_rows,
+    Limit, LockedRows, OneRow, Operator, Order, Probe, Project, Role, Side, Sort, TransientIndexes,
+    Watch,
 };
-use super::plan::{Plan, plan};
+use super::plan::{Join, Plan, plan};
 use super::program::{Compiler, Program, Shape, Source, same_form};
-use crate::bound::{Aggregate, Expr, Grouping, IndexFormulas, JoinKind, Query, SortKey, Window};
+use crate::bound::{Aggregate, Expr, Grouping, IndexFormulas, Query, SortKey, Window};
 use crate::catalog::Table;
 use crate::statistics::Known;
 
@@ -63,8 +64,11 @@ pub(super) struct Inputs {
     pub counts: Option<Counts>,
     /// What is known of the tables.
     pub known: Arc<[Option<Known>]>,
-    /// Whether the last parameters are values of rows around the query: it runs the same way for all of them.
-    pub has_outer: bool,
+    /// The position from which parameters are values of rows around the query, if there are any. Its
+    /// plan is the same for all of them.
+    pub first_outer: Option<usize>,
+    /// Indexes that the runs of its subqueries share.
+    pub transient: TransientIndexes,
     /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
     pub locks_row_by_row: bool,
 }
@@ -72,9 +76,9 @@ pub(super) struct Inputs {
 impl Inputs {
     /// With more parameters.
     pub fn with_values(&self, values: Vec<Datum>) -> Self {
-        let has_outer = self.has_outer || !values.is_empty();
+        let first_outer = self.first_outer.or((!values.is_empty()).then(|| self.parameters.len()));
         let parameters = self.parameters.iter().cloned().chain(values).collect();
-        Self { parameters, has_outer, ..self.clone() }
+        Self { parameters, first_outer, ..self.clone() }
     }
 }
 
@@ -101,8 +105,8 @@ impl Builder<'_> {
 
     /// What says how many rows there are.
     fn estimator(&self) -> Estimator<'_> {
-        let Inputs { tables, known, has_outer, .. } = self.inputs;
-        Estimator { tables, known, compiler: self.compiler(), has_values: !has_outer }
+        let Inputs { tables, known, first_outer, .. } = self.inputs;
+        Estimator { tables, known, compiler: self.compiler(), has_values: first_outer.is_none() }
     }
 
     /// An operator, counted if that is asked for.
@@ -205,7 +209,7 @@ impl Builder<'_> {
             if !query.distinct || on.iter().any(|at| *at >= query.targets.len()) {
                 return Err(Error::internal("DISTINCT ON is over no target"));
             }
-            operator = self.counted(Role::Unique, Box::new(Distinct::new(operator, on)));
+            operator = self.counted(Role::Unique, Box::new(Distinct::in_order(operator, on)));
         }
         if cuts_late {
             operator = self.limited(operator, offset, limit);
@@ -251,18 +255,8 @@ impl Builder<'_> {
     fn rows_of(&self, plan: &Plan<'_>, needed: &Set<Source>, first: First<'_>) -> Result<Built> {
         match plan {
             Plan::OneRow => Ok((Box::new(OneRow::default()), Shape::default())),
-            Plan::Scan { relation, conditions } => {
-                let table = self.inputs.tables.get(usize::from(*relation));
-                let table = table.ok_or_else(|| Error::internal("a relation without a table"))?;
-                let columns = columns_of(*relation, needed);
-                let mut shape = self.scan_shape(*relation, &columns)?;
-                let with_identity = needed.contains(&Source::Key(*relation));
-                if with_identity {
-                    shape.push(Source::Key(*relation), TypeId::BYTEA);
-                    shape.push(Source::Version(*relation), TypeId::INT8);
-                }
-                let how = (first, with_identity);
-                Ok((self.scan((*relation, table), conditions, &columns, how)?, shape))
+            Plan::Scan { relation, conditions, feeds } => {
+                self.scan((*relation, conditions), feeds, needed, first)
             }
             Plan::Derived(derived) => self.derived(derived, needed),
             Plan::Each { keeps_lonely, input, derived, conditions } => {
@@ -274,9 +268,7 @@ impl Builder<'_> {
                 let built = self.rows(input, &below, first)?;
                 self.filtered(built, conditions)
             }
-            Plan::Join { kind, left, right, keys, residual, is_turned } => {
-                self.join((*kind, *is_turned), (left, right), keys, residual, needed)
-            }
+            Plan::Join(join) => self.join(join, needed),
         }
     }
 
@@ -300,14 +292,8 @@ impl Builder<'_> {
         conditions.iter().map(|condition| self.compiler().condition(condition, shape)).collect()
     }
 
-    fn join(
-        &self,
-        (kind, is_turned): (JoinKind, bool),
-        (left, right): (&Plan<'_>, &Plan<'_>),
-        keys: &[(&Expr, &Expr)],
-        residual: &[&Expr],
-        needed: &Set<Source>,
-    ) -> Result<Built> {
+    fn join(&self, join: &Join<'_>, needed: &Set<Source>) -> Result<Built> {
+        let Join { left, right, keys, residual, .. } = join;
         let of_pairs = Source::of_all(residual.iter().copied());
         let mut below = Source::of_all(keys.iter().flat_map(|(left, right)| [*left, *right]));
         below.extend(&of_pairs);
@@ -320,8 +306,11 @@ impl Builder<'_> {
         let left_keys = keys.iter().map(|(left, _)| *left);
         let right_keys = keys.iter().map(|(_, right)| *right);
         let join = HashJoin::new(JoinParts {
-            kind,
-            is_turned,
+            kind: join.kind,
+            is_turned: join.is_turned,
+            // Keys are evaluated again after a spill.
+            can_spill: !keys.is_empty() && !keys.iter().any(|(a, b)| a.draws() || b.draws()),
+            feeds: join.feeds.clone(),
             left_keys: self.compiler().compile_all(left_keys, &left_shape)?,
             right_keys: self.compiler().compile_all(right_keys, &right_shape)?,
             left,
@@ -378,44 +367,6 @@ impl Builder<'_> {
         let states = States::returning(row, aggregate.ty).in_phase(aggregate.phase);
         let distinct = aggregate.distinct;
         Ok(Aggregator::new(states, (operands, aggregate.arguments.len()), filter, (distinct, sort)))
-    }
-
-    fn scan_shape(&self, relation: u16, columns: &[u16]) -> Result<Shape> {
-        let mut shape = Shape::default();
-        for attnum in columns {
-            let table = self.inputs.tables.get(usize::from(relation));
-            let column = table.and_then(|table| table.column(*attnum)).ok_or_else(|| {
-                Error::internal(format!("relation {relation} has no column {attnum}"))
-            })?;
-            shape.push(Source::Column(relation, *attnum), column.ty);
-        }
-        Ok(shape)
-    }
-
-    fn scan(
-        &self,
-        (relation, table): (u16, &Arc<Table>),
-        conditions: &[&Expr],
-        columns: &[u16],
-        (first, with_identity): (First<'_>, bool),
-    ) -> Result<Box<dyn Operator>> {
-        let read = Source::of_all(conditions.iter().copied());
-        let filter_columns = columns_of(relation, &read);
-        let shape = self.scan_shape(relation, &filter_columns)?;
-        let filter = self.conditions(conditions, &shape)?;
-        let (formulas, compiler) = (&self.inputs.formulas, self.compiler());
-        let access = access(table, relation, conditions, (formulas, &compiler), first.order);
-        let places = |columns: &[u16]| columns.iter().map(|at| usize::from(*at) - 1).collect();
-        let parts = ScanParts {
-            table: table.clone(),
-            access,
-            filter_columns: places(&filter_columns),
-            filter,
-            output: places(columns),
-            first_rows: first.rows,
-            with_identity,
-        };
-        Ok(scan_rows(parts, first.order))
     }
 
     /// The value of LIMIT or OFFSET; NULL is none.
@@ -509,13 +460,4 @@ impl Sides<'_> {
         }
         (shape, columns)
     }
-}
-
-/// The columns of a relation that are read, in order.
-fn columns_of(relation: u16, needed: &Set<Source>) -> Vec<u16> {
-    let column = |source: &Source| match source {
-        Source::Column(of, attnum) if *of == relation => Some(*attnum),
-        _ => None,
-    };
-    needed.iter().filter_map(column).collect()
 }

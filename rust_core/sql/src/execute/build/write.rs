@@ -164,13 +164,15 @@ impl Builder<'_> {
         if indexes.iter().count() + parents.len() != rules.len() {
             return Err(Error::internal("a rule is enforced that the table has not"));
         }
-        let all: Vec<u16> = (1..).take(table.columns.len()).collect();
+        let mut read: Set<u16> = indexes.iter().flat_map(|kept| kept.index.reads()).collect();
+        read.extend(parents.iter().flat_map(|(key, ..)| &key.columns));
         let mut needed: Set<Source> = [Source::Key(0), Source::Version(0)].into();
-        needed.extend(all.iter().map(|attnum| Source::Column(0, *attnum)));
+        needed.extend(read.iter().map(|attnum| Source::Column(0, *attnum)));
         let built = self.rows(&plan(self.query, &self.estimator())?, &needed, First::ALL)?;
         let (input, shape): Built = built;
         let place = |source| shape.find(source).map(|(at, _)| at);
-        let columns = all.iter().map(|at| place(Source::Column(0, *at))).collect::<Result<_>>()?;
+        let column = |at: &u16| Ok((usize::from(*at) - 1, place(Source::Column(0, *at))?));
+        let columns = read.iter().map(column).collect::<Result<_>>()?;
         let (table, key) = (table.clone(), place(Source::Key(0))?);
         Ok(Box::new(Enforce::new(EnforceParts { table, input, key, columns, indexes, parents })))
     }

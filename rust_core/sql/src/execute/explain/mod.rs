@@ -13,9 +13,9 @@ use phantom_base::sync::Arc;
 use phantom_types::{BATCH_ROWS, Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use super::build::parameterized;
-use super::estimate::{Estimate, Estimator};
-use super::op::{Access, Count, Counts, Order, Role, Sorted, access};
-use super::plan::{Plan, plan};
+use super::estimate::Estimator;
+use super::op::{Access, Count, Counts, KeyFeed, Order, Role, Sorted, access};
+use super::plan::{Join, Plan, plan};
 use super::program::{Compiler, Shape, Source};
 use crate::bound::{
     Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Phase, Query,
@@ -62,6 +62,7 @@ impl Explainer<'_> {
             let count = step.count.map(|count| Count { removed: 0, ..count });
             step = Step { placement: Some(placement.clone()), count, ..Step::over("Span", step) };
         }
+        step.show_spills();
         if !self.shows_rows {
             step.forget_rows();
         }
@@ -227,7 +228,10 @@ impl Explainer<'_> {
     fn rows_of(&self, query: &Query, plan: &Plan<'_>) -> Result<Step> {
         Ok(match plan {
             Plan::OneRow => Step::new("Result"),
-            Plan::Scan { relation, conditions } => self.scan(query, *relation, conditions)?,
+            Plan::Scan { relation, conditions, feeds } => {
+                let step = self.scan(query, *relation, conditions)?;
+                self.fed(step, *relation, feeds, self.count(query, plan.role()))
+            }
             Plan::Derived(derived) => self.derived(query, derived)?,
             Plan::Filter { input, conditions } => {
                 let mut step = self.rows(query, input)?;
@@ -242,58 +246,62 @@ impl Explainer<'_> {
                 let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;
                 step.detail("Join Filter", filter)
             }
-            Plan::Join { kind, left, right, keys, residual, is_turned } => {
-                let (left, mut right) = (self.rows(query, left)?, self.rows(query, right)?);
-                let rows = self.joined_rows((*kind, *is_turned), (&left, &right), (keys, residual));
-                let way = match kind {
-                    JoinKind::Inner => "",
-                    JoinKind::Left if *is_turned => " Right",
-                    JoinKind::Semi if *is_turned => " Right Semi",
-                    JoinKind::Anti if *is_turned => " Right Anti",
-                    JoinKind::Left => " Left",
-                    JoinKind::Full => " Full",
-                    JoinKind::Semi => " Semi",
-                    JoinKind::Anti => " Anti",
-                };
-                let node = match (keys.is_empty(), kind) {
-                    (true, JoinKind::Inner) => "Nested Loop".to_owned(),
-                    (true, _) => format!("Nested Loop{way} Join"),
-                    (false, _) => {
-                        right = Step {
-                            count: right.count,
-                            rows: right.rows,
-                            ..Step::over("Hash", right)
-                        };
-                        format!("Hash{way} Join")
-                    }
-                };
-                let mut step = Step { inputs: vec![left, right], rows, ..Step::new(node) };
-                let mut equal = Vec::with_capacity(keys.len());
-                for (left, right) in keys {
-                    let (left, right) =
-                        (self.text(query, left, &mut step)?, self.text(query, right, &mut step)?);
-                    equal.push(format!("({left} = {right})"));
-                }
-                let filter = self.all_of(query, residual.iter().copied(), &mut step)?;
-                step.detail("Hash Cond", joined(&equal)).detail("Join Filter", filter)
-            }
+            Plan::Join(join) => self.join(query, join)?,
         })
     }
 
-    /// How many rows a join has.
-    fn joined_rows(
-        &self,
-        (kind, is_turned): (JoinKind, bool),
-        (left, right): (&Step, &Step),
-        (keys, residual): (&[(&Expr, &Expr)], &[&Expr]),
-    ) -> Option<Estimate> {
-        let (sizes, has_more) = ((left.rows, right.rows), !residual.is_empty());
-        let keys = keys.iter().copied();
-        if is_turned {
-            let keys = keys.map(|(left, right)| (right, left));
-            return self.estimator().join(kind, (sizes.1, sizes.0), keys, has_more);
+    fn join(&self, query: &Query, join: &Join<'_>) -> Result<Step> {
+        let Join { kind, keys, residual, is_turned, rows, .. } = join;
+        let (left, mut right) = (self.rows(query, &join.left)?, self.rows(query, &join.right)?);
+        let way = match kind {
+            JoinKind::Inner => "",
+            JoinKind::Left if *is_turned => " Right",
+            JoinKind::Semi if *is_turned => " Right Semi",
+            JoinKind::Anti if *is_turned => " Right Anti",
+            JoinKind::Left => " Left",
+            JoinKind::Full => " Full",
+            JoinKind::Semi => " Semi",
+            JoinKind::Anti => " Anti",
+        };
+        let node = match (keys.is_empty(), kind) {
+            (true, JoinKind::Inner) => "Nested Loop".to_owned(),
+            (true, _) => format!("Nested Loop{way} Join"),
+            (false, _) => {
+                let count = right.count.map(|count| Count { removed: 0, ..count });
+                right = Step { count, rows: right.rows, ..Step::over("Hash", right) };
+                format!("Hash{way} Join")
+            }
+        };
+        let mut step = Step { inputs: vec![left, right], rows: *rows, ..Step::new(node) };
+        let mut equal = Vec::with_capacity(keys.len());
+        for (left, right) in keys {
+            let (left, right) =
+                (self.text(query, left, &mut step)?, self.text(query, right, &mut step)?);
+            equal.push(format!("({left} = {right})"));
         }
-        self.estimator().join(kind, sizes, keys, has_more)
+        let filter = self.all_of(query, residual.iter().copied(), &mut step)?;
+        Ok(step.detail("Hash Cond", joined(&equal)).detail("Join Filter", filter))
+    }
+
+    /// Adds to a scan how it uses the keys of joins: as it did if it has run, else as expected.
+    fn fed(&self, mut step: Step, of: u16, feeds: &[Arc<KeyFeed>], count: Option<Count>) -> Step {
+        let used = count.filter(|count| count.loops > 0).map(|count| count.key_use);
+        let costs = feeds.iter().filter_map(|feed| Some((feed.expected_cost()?, feed)));
+        let feed = match used {
+            Some(used) => used.feed.and_then(|at| feeds.get(at)),
+            None => costs.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, feed)| feed),
+        };
+        if let Some((feed, lookup)) = feed.and_then(|feed| Some((feed, feed.lookup.as_ref()?))) {
+            let key = self.tables.get(usize::from(of)).map(|table| table.primary_key_name.clone());
+            step.index = lookup.index.as_ref().map(|index| index.name.clone()).or(key);
+            (step.node, step.rows) = ("Index Scan".to_owned(), None);
+            let columns = feed.columns.iter().map(|attnum| self.names.column(of, *attnum));
+            step = step.detail("Join Keys", columns.collect::<Vec<_>>().join(", "));
+        }
+        let used = used.unwrap_or_default();
+        let shown = |count: u64| if count > 0 { count.to_string() } else { String::new() };
+        step.detail("Keys Looked Up", shown(used.keys))
+            .detail("Rows Removed by Join Keys", shown(used.filtered))
     }
 
     fn scan(&self, query: &Query, relation: u16, conditions: &[&Expr]) -> Result<Step> {
@@ -310,7 +318,9 @@ impl Explainer<'_> {
                 return Ok(Step::new("Result").detail("One-Time Filter", "false".to_owned()));
             }
             Access::Range { start: None, end: None } => (None, Vec::new()),
-            Access::Keys(_) | Access::Range { .. } | Access::Sorted(..) => key(),
+            Access::Keys(_) | Access::Prefixes(_) | Access::Range { .. } | Access::Sorted(..) => {
+                key()
+            }
             Access::Index(entries) => {
                 let (oid, name) = (entries.relation.oid, entries.relation.name.clone());
                 let index = table.indexes.iter().find(|index| index.oid == oid);

@@ -69,6 +69,17 @@ impl Step {
         self.queries.iter_mut().for_each(|(_, query)| query.forget_rows());
     }
 
+    /// Adds to each step the bytes that it has spilled itself; returns those of all steps.
+    pub fn show_spills(&mut self) -> u64 {
+        self.queries.iter_mut().for_each(|(_, query)| _ = query.show_spills());
+        let below: u64 = self.inputs.iter_mut().map(Self::show_spills).sum();
+        let all = self.count.map_or(0, |count| count.spilled_bytes).max(below);
+        if all > below {
+            self.details.push(("Disk Usage", format!("{}kB", (all - below).div_ceil(1024))));
+        }
+        all
+    }
+
     /// A step that takes rows from nowhere.
     pub fn new(node: impl Into<String>) -> Self {
         Self { node: node.into(), ..Self::default() }
@@ -147,7 +158,7 @@ impl Step {
 
     /// The same for programs, as fields with their values.
     fn actual_fields(&self, has_times: bool) -> Vec<String> {
-        let Some(Count { loops, rows, removed, first_ns, total_ns }) = self.count else {
+        let Some(Count { loops, rows, removed, first_ns, total_ns, .. }) = self.count else {
             return Vec::new();
         };
         let mut fields = Vec::new();

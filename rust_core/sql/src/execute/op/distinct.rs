@@ -3,48 +3,45 @@
 use phantom_base::Result;
 
 use super::{Operator, Progress, StepContext};
-use crate::execute::key_table::{KeyTable, row_key};
-use crate::execute::memory::Reservation;
+use crate::execute::spill::SeenRows;
 
-/// Distinct over the first columns; those behind them are carried along.
+/// Distinct over some columns; the others are carried along.
 pub(in crate::execute) struct Distinct {
-    input: Box<dyn Operator>,
-    /// Places of the columns that are compared.
-    over: Vec<usize>,
-    seen: KeyTable,
-    key: Vec<u8>,
-    held: Reservation,
+    /// `None` once it has ended.
+    input: Option<Box<dyn Operator>>,
+    seen: SeenRows,
 }
 
 impl Distinct {
-    /// Compares the columns at `over`.
+    /// Compares the columns at `over`. If it spills, the order of rows changes.
     pub fn new(input: Box<dyn Operator>, over: Vec<usize>) -> Self {
-        let (seen, held) = (KeyTable::default(), Reservation::new("Distinct"));
-        Self { input, over, seen, key: Vec::new(), held }
+        Self { input: Some(input), seen: SeenRows::new(over, true) }
+    }
+
+    /// Like `new`, but keeps the order, and so cannot spill.
+    pub fn in_order(input: Box<dyn Operator>, over: Vec<usize>) -> Self {
+        Self { input: Some(input), seen: SeenRows::new(over, false) }
     }
 }
 
 impl Operator for Distinct {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
-        loop {
+        while let Some(input) = &mut self.input {
             cx.eval.meter.settle(held);
-            let mut batch = match self.input.step(cx)? {
-                Progress::Batch(batch) => batch,
-                other => return Ok(other),
-            };
-            let mut kept = Vec::with_capacity(batch.rows());
-            for row in 0..batch.rows() {
-                row_key(self.over.iter().map(|at| batch.column(*at)), row, &mut self.key);
-                if self.seen.insert(&self.key).1 {
-                    kept.push(row as u32);
+            match input.step(cx)? {
+                Progress::Batch(mut batch) => {
+                    let kept =
+                        self.seen.first_rows(batch.columns(), batch.selection(), cx.memory)?;
+                    if !kept.is_empty() {
+                        batch.select(kept);
+                        return Ok(Progress::Batch(batch.compact()));
+                    }
                 }
-            }
-            cx.memory.resize(&mut self.held, self.seen.size_bytes())?;
-            if !kept.is_empty() {
-                batch.select(kept);
-                return Ok(Progress::Batch(batch.compact()));
+                Progress::Yield => return Ok(Progress::Yield),
+                Progress::Done => self.input = None,
             }
         }
+        self.seen.rest(cx)
     }
 }

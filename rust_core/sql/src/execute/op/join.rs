@@ -10,16 +10,21 @@
 //!
 //! A join that is *turned* keeps rows of the right side instead: they leave at the end, when it is known which of them
 //! have had a partner.
+//!
+//! If the right side exceeds the memory, both sides are partitioned by key into temporary files, and
+//! the partitions are joined pair by pair (a Grace hash join).
 
 use phantom_base::Result;
+use phantom_base::sync::Arc;
 use phantom_types::{BATCH_ROWS, Batch, Column, Datum, TypeId};
 
 use super::rows::RowStore;
-use super::{Operator, Progress, StepContext};
+use super::{Append, FedKeys, KeyFeed, Operator, Progress, StepContext};
 use crate::bound::JoinKind;
 use crate::execute::key_table::{KeyTable, row_key};
 use crate::execute::memory::Reservation;
 use crate::execute::program::{Program, narrow};
+use crate::execute::spill::{Partition, Partitions, Run};
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
@@ -38,6 +43,10 @@ pub(in crate::execute) struct JoinParts {
     pub kind: JoinKind,
     /// See the module; never of an inner or a full join.
     pub is_turned: bool,
+    /// Whether partitions by key are possible.
+    pub can_spill: bool,
+    /// The scans that get the keys of the right side.
+    pub feeds: Vec<Arc<KeyFeed>>,
     pub left: Box<dyn Operator>,
     pub right: Box<dyn Operator>,
     /// The types of the sides' columns.
@@ -66,8 +75,23 @@ struct Probe {
     row_bytes: usize,
 }
 
+/// The two sides while they are partitioned.
+struct Spill {
+    left: Partitions,
+    right: Partitions,
+    /// How many of the rows that were built have been moved.
+    moved: usize,
+}
+
 /// See the module.
 pub(in crate::execute) struct HashJoin {
+    /// The feeds that are still collecting, each with its keys so far.
+    fed: Vec<(Arc<KeyFeed>, FedKeys)>,
+    spill: Option<Spill>,
+    /// The level at which the current sides would be partitioned.
+    level: u32,
+    /// Pairs of left and right partitions, and whether each can be split further.
+    pending: Vec<(Partition, Partition, bool)>,
     parts: JoinParts,
     built: RowStore,
     table: KeyTable,
@@ -92,6 +116,10 @@ impl HashJoin {
     pub fn new(parts: JoinParts) -> Self {
         assert_eq!(parts.left_keys.len(), parts.right_keys.len(), "keys come in pairs");
         Self {
+            fed: parts.feeds.iter().map(|feed| (Arc::clone(feed), feed.begin())).collect(),
+            spill: None,
+            level: 0,
+            pending: Vec::new(),
             built: RowStore::new(&parts.right_types),
             parts,
             table: KeyTable::default(),
@@ -110,6 +138,7 @@ impl HashJoin {
     /// Keeps a batch of the right side.
     fn build(&mut self, batch: &Batch, cx: &mut StepContext<'_>) -> Result<()> {
         let keys = run_all(&mut self.parts.right_keys, batch, cx)?;
+        self.fed.retain_mut(|(feed, fed)| feed.add(fed, &keys, batch.rows()));
         let mut key = Vec::with_capacity(64);
         for row in 0..batch.rows() {
             let number = u32::try_from(self.next.len()).expect("memory ends before numbers do");
@@ -129,7 +158,89 @@ impl HashJoin {
         self.built.push(batch);
         // In a full join each row has a flag, too.
         let links = self.next.len() * (size_of::<u32>() + 1) + self.chains.len() * 8;
-        cx.memory.resize(&mut self.held, self.built.size_bytes() + self.table.size_bytes() + links)
+        let bytes = self.built.size_bytes() + self.table.size_bytes() + links;
+        let fed: usize = self.fed.iter().map(|(_, fed)| fed.size_bytes()).sum();
+        if cx.memory.try_resize(&mut self.held, bytes + fed)? {
+            return Ok(());
+        }
+        self.fed.clear();
+        if !self.parts.can_spill {
+            return cx.memory.resize(&mut self.held, bytes);
+        }
+        let [left, right] = [self.level; 2].map(Partitions::new);
+        self.spill = Some(Spill { left, right, moved: 0 });
+        Ok(())
+    }
+
+    /// Moves the built rows, and then the rest of both sides, to partitions; whether all are there.
+    fn partition(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        let held = cx.eval.meter.held();
+        while let Some(spill) = &mut self.spill {
+            cx.eval.meter.settle(held);
+            let progress = if self.is_built {
+                self.parts.left.step(cx)?
+            } else if self.built.len() == 0 {
+                self.parts.right.step(cx)?
+            } else if spill.moved < self.built.len() {
+                let rows_max = (PAIRS_BYTES / (self.built.row_bytes() + 1)).clamp(1, BATCH_ROWS);
+                let start = spill.moved;
+                spill.moved += cx.take(rows_max.min(self.built.len() - start));
+                if spill.moved == start {
+                    return Ok(false);
+                }
+                Progress::Batch(self.built.slice(start..spill.moved))
+            } else {
+                self.clear(cx)?;
+                continue;
+            };
+            match progress {
+                Progress::Batch(batch) => {
+                    let (programs, partitions) = if self.is_built {
+                        (&mut self.parts.left_keys, &mut spill.left)
+                    } else {
+                        (&mut self.parts.right_keys, &mut spill.right)
+                    };
+                    let keys = run_all(programs, &batch, cx)?;
+                    partitions.push((batch.columns(), &keys), 0..batch.rows() as u32, cx.memory)?;
+                }
+                Progress::Yield => return Ok(false),
+                Progress::Done if !self.is_built => self.is_built = true,
+                Progress::Done => self.finish_partitions(cx)?,
+            }
+        }
+        Ok(true)
+    }
+
+    fn finish_partitions(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
+        let Some(Spill { left, right, .. }) = self.spill.take() else { return Ok(()) };
+        let (left, right) = (left.finish(cx.memory)?, right.finish(cx.memory)?);
+        // Rows that all went to one partition have one key, so another level would not split them.
+        let was_split = right.iter().filter(|partition| partition.run.is_some()).count() > 1;
+        self.pending.extend(left.into_iter().zip(right).map(|(a, b)| (a, b, was_split)));
+        Ok(())
+    }
+
+    /// Drops the built rows.
+    fn clear(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
+        (self.built, self.table) = (RowStore::new(&self.parts.right_types), KeyTable::default());
+        (self.chains, self.next, self.partnered) = (Vec::new(), Vec::new(), Vec::new());
+        (self.is_built, self.is_left_done, self.looked_at) = (false, false, 0);
+        cx.memory.resize(&mut self.probing, 0)?;
+        cx.memory.resize(&mut self.held, 0)
+    }
+
+    /// Makes the next pair of partitions the sides; false if there is none.
+    fn next_partition(&mut self) -> bool {
+        let Some((left, right, can_spill)) = self.pending.pop() else { return false };
+        let rows = |run: Option<Run>| -> Box<dyn Operator> {
+            match run {
+                Some(run) => Box::new(run),
+                None => Box::new(Append::new(Vec::new(), Vec::new())),
+            }
+        };
+        (self.level, self.parts.can_spill) = (right.level, can_spill);
+        (self.parts.left, self.parts.right) = (rows(left.run), rows(right.run));
+        true
     }
 
     /// Begins a batch of the left side.
@@ -159,8 +270,7 @@ impl HashJoin {
 
     /// How many pairs one batch of them may have.
     fn pairs_max(&self, probe: &Probe) -> usize {
-        let built = self.built.size_bytes() / self.built.len().max(1);
-        (PAIRS_BYTES / (built + probe.row_bytes + 1)).clamp(1, BATCH_ROWS)
+        (PAIRS_BYTES / (self.built.row_bytes() + probe.row_bytes + 1)).clamp(1, BATCH_ROWS)
     }
 
     /// The next batch of the probe; `None` when its pairs are all examined.
@@ -290,19 +400,38 @@ fn rows_with(flags: &[bool], start: usize, wanted: bool) -> Vec<u32> {
 
 impl Operator for HashJoin {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        loop {
+            match self.join_sides(cx)? {
+                Progress::Done => self.clear(cx)?,
+                other => return Ok(other),
+            }
+            if !self.next_partition() {
+                return Ok(Progress::Done);
+            }
+        }
+    }
+}
+
+impl HashJoin {
+    /// Joins the current sides, or partitions them.
+    fn join_sides(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
-        while !self.is_built {
+        while !self.is_built && self.spill.is_none() {
             cx.eval.meter.settle(held);
             match self.parts.right.step(cx)? {
                 Progress::Batch(batch) => self.build(&batch, cx)?,
                 Progress::Yield => return Ok(Progress::Yield),
                 Progress::Done => {
                     self.is_built = true;
+                    self.fed.drain(..).for_each(|(feed, keys)| feed.publish(keys));
                     if self.marks_right_rows() {
                         self.partnered = vec![false; self.built.len()];
                     }
                 }
             }
+        }
+        if self.spill.is_some() {
+            return Ok(if self.partition(cx)? { Progress::Done } else { Progress::Yield });
         }
         let needs_right = matches!(self.parts.kind, JoinKind::Inner | JoinKind::Semi);
         if self.built.len() == 0 && (needs_right || self.parts.is_turned) {

@@ -34,13 +34,16 @@ pub(super) use derived::{
 pub use derived::{Exchange, Gathered};
 pub(super) use distinct::Distinct;
 pub(super) use filter::{Filter, Project};
-pub(super) use index::{Access, Order, Presorted, Sorted, access, scan_rows};
+pub(super) use index::{
+    Access, FedKeys, FedScan, KeyFeed, KeyFilter, Order, Presorted, Sorted, TransientIndexes,
+    TransientScan, access, scan_rows,
+};
 pub(super) use join::{HashJoin, JoinParts, Side};
 pub(super) use limit::Limit;
-pub(super) use probe::{Count, Counts, Probe, Role, Watch};
-pub(super) use rows::value_bytes;
-pub(super) use scan::{Scan, ScanParts};
-pub(super) use sort::Sort;
+pub(super) use probe::{Count, Counts, KeyUse, Probe, Role, Watch};
+pub(super) use rows::{RowStore, value_bytes};
+pub(super) use scan::{Scan, ScanConditions, ScanParts};
+pub(super) use sort::{Sort, compare_across};
 pub(super) use window::{Over, OverCall, RowFrame, WindowParts, WindowRows};
 
 use phantom_base::sync::Arc;
@@ -128,6 +131,11 @@ pub(super) trait Operator: Send {
     /// How many rows its own conditions have left out.
     fn removed(&self) -> u64 {
         0
+    }
+
+    /// How it has used the keys of joins.
+    fn key_use(&self) -> KeyUse {
+        KeyUse::default()
     }
 }
 

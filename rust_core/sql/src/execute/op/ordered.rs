@@ -26,6 +26,11 @@ impl OrderedRows {
         Self { keys, rows, groups, sorting: None, order: Vec::new(), taken: 0 }
     }
 
+    /// Drops all rows.
+    pub fn clear(&mut self) {
+        *self = Self::new(&self.rows.types(), std::mem::take(&mut self.keys));
+    }
+
     /// Keeps rows; without `groups` all are of group 0.
     pub fn push(&mut self, batch: &Batch, groups: &[u32]) {
         self.rows.push(batch);

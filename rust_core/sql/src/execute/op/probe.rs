@@ -43,6 +43,22 @@ pub(crate) struct Count {
     /// Up to the first row of each run.
     pub first_ns: Nanos,
     pub total_ns: Nanos,
+    /// Of the last run.
+    pub key_use: KeyUse,
+    /// Bytes that it and the operators below it have written to spill files.
+    pub spilled_bytes: u64,
+}
+
+/// How a scan has used the keys that joins have fed to it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct KeyUse {
+    /// The position of the feed whose keys were looked up, and the number of keys.
+    pub feed: Option<usize>,
+    pub keys: u64,
+    /// Whether an index yielded too many rows, and was abandoned.
+    pub has_left_index: bool,
+    /// Rows that Bloom filters have dropped.
+    pub filtered: u64,
 }
 
 /// The counts of a statement, by the number of the query and the role in it.
@@ -97,6 +113,7 @@ impl Watch {
         cx: &mut StepContext<'_>,
     ) -> Result<Progress> {
         let start = self.starved_at.take().unwrap_or_else(|| self.counts.now_ns());
+        let spilled_before = cx.memory.spilled_bytes();
         let progress = operator.step(cx)?;
         let took = self.counts.now_ns() - start;
         let is_starved = cx.storage.exchange().is_some_and(Exchange::is_starved);
@@ -107,6 +124,8 @@ impl Watch {
         let count = counts.entry(self.step).or_default();
         count.loops += u64::from(!self.has_begun);
         count.total_ns += took;
+        count.key_use = operator.key_use();
+        count.spilled_bytes += cx.memory.spilled_bytes() - spilled_before;
         count.removed += removed - self.removed;
         if !self.has_rows {
             count.first_ns += took;

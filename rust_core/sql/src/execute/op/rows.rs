@@ -6,7 +6,7 @@ use phantom_types::{Batch, Column, TypeId, ValueRef};
 
 /// Kept rows, numbered in the order in which they came.
 #[derive(Debug)]
-pub(super) struct RowStore {
+pub(in crate::execute) struct RowStore {
     columns: Vec<Column>,
     rows: usize,
     bytes: usize,
@@ -32,6 +32,16 @@ impl RowStore {
     /// Bytes of memory, for accounts.
     pub fn size_bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The average size of a row, in bytes.
+    pub fn row_bytes(&self) -> usize {
+        self.bytes / self.rows.max(1)
+    }
+
+    /// The types of the columns.
+    pub fn types(&self) -> Vec<TypeId> {
+        self.columns.iter().map(Column::ty).collect()
     }
 
     /// Appends all rows of a batch.

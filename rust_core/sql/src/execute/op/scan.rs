@@ -1,15 +1,16 @@
 //! Table scan, with the conditions that involve no other table.
 //!
-//! The scan collects a batch of raw rows, decodes the conditions' columns, and decodes the other
-//! needed columns only for rows that pass. Conditions are evaluated even if the key range implies
-//! them. Raw rows outlive a step, so memory is reserved for them.
+//! The scan collects a batch of raw rows. Each key filter and each condition in turn decodes its own
+//! columns, only for the rows that are left. The output columns are decoded last. Conditions are
+//! evaluated even if the key range implies them. Raw rows outlive a step, so memory is reserved for
+//! them.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Timestamp};
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{BATCH_ROWS, Batch, Column, Nulls, TypeId, Values};
+use phantom_types::{BATCH_ROWS, Batch, Column, Nulls, TypeId, Values, codec};
 
-use super::{Access, Operator, Progress, StepContext};
+use super::{Access, KeyFilter, KeyUse, Operator, Progress, StepContext};
 use crate::catalog::Table;
 use crate::execute::memory::Reservation;
 use crate::execute::program::{Program, narrow};
@@ -18,20 +19,30 @@ use crate::execute::{RowSource, layout_of};
 /// Bytes of raw rows after which a batch is decoded though it is not full.
 const RAW_BYTES: usize = 1 << 20;
 
+/// The rows of a step's budget that opening a range takes.
+const SEEK_ROWS: usize = 8;
+
 /// What a scan is made of. Columns are 0-based.
 pub(in crate::execute) struct ScanParts {
     pub table: Arc<Table>,
     pub access: Access,
-    /// The columns that the conditions read, in the order of their shape.
-    pub filter_columns: Vec<usize>,
-    /// Conditions over `filter_columns`.
-    pub filter: Vec<Program>,
+    /// Filters by the keys of joins above.
+    pub key_filters: Vec<KeyFilter>,
+    /// The conditions, in the order in which rows meet them.
+    pub conditions: Vec<ScanConditions>,
     /// The columns of its batches.
     pub output: Vec<usize>,
     /// How many rows the first batch need not exceed: a LIMIT above may want no more.
     pub first_rows: usize,
     /// Whether a writer wants two columns more: the keys of the rows, and their versions.
     pub with_identity: bool,
+}
+
+/// Conditions that read the same columns.
+pub(in crate::execute) struct ScanConditions {
+    /// Those columns, in the order of the programs' shape.
+    pub columns: Vec<usize>,
+    pub programs: Vec<Program>,
 }
 
 /// The key and version of a row.
@@ -61,6 +72,8 @@ pub(in crate::execute) struct Scan {
     reads_columns: bool,
     batch_rows: usize,
     removed: u64,
+    /// Rows that key filters have dropped.
+    filtered: u64,
     held: Reservation,
 }
 
@@ -72,8 +85,10 @@ impl Scan {
         let is_never = |condition: &Program| {
             condition.constant().is_some_and(|value| value.as_bool() != Some(true))
         };
-        let is_exhausted = parts.filter.iter().any(is_never);
-        let reads_columns = !(parts.filter_columns.is_empty() && parts.output.is_empty());
+        let is_exhausted = parts.conditions.iter().flat_map(|it| &it.programs).any(is_never);
+        let reads_columns = !(parts.conditions.is_empty()
+            && parts.key_filters.is_empty()
+            && parts.output.is_empty());
         Self {
             parts,
             layout,
@@ -84,6 +99,7 @@ impl Scan {
             reads_columns,
             batch_rows,
             removed: 0,
+            filtered: 0,
             held: Reservation::new("Scan"),
         }
     }
@@ -118,73 +134,98 @@ impl Scan {
                     self.raw.push(&row.bytes, keep.then_some((key.as_slice(), row.version)));
                 }
             }
+            Access::Prefixes(prefixes) => {
+                if self.source.is_none() {
+                    let Some(prefix) = prefixes.get(self.next_key) else {
+                        self.is_exhausted = true;
+                        return Ok(());
+                    };
+                    self.next_key += 1;
+                    cx.take(SEEK_ROWS);
+                    let end = codec::key::after_prefix(prefix);
+                    self.source = Some(cx.storage.scan(table, Some(prefix), end.as_deref())?);
+                }
+                if self.drain(cx)? {
+                    self.source = None;
+                }
+            }
             Access::Range { start, end } => {
                 if self.source.is_none() {
                     let source =
                         cx.storage.scan_unordered(table, start.as_deref(), end.as_deref())?;
                     self.source = Some(source);
                 }
-                let source = self.source.as_mut().expect("it was opened");
-                while let Some(row) = source.next()? {
-                    let keep = self.parts.with_identity;
-                    let bytes = if self.reads_columns { row.bytes } else { &[] };
-                    self.raw.push(bytes, keep.then_some((row.key, row.version)));
-                    if !self.raw.has_room(self.batch_rows) || cx.take(1) == 0 {
-                        return Ok(());
-                    }
-                }
-                self.is_exhausted = true;
+                self.is_exhausted = self.drain(cx)?;
             }
             Access::Sorted(..) | Access::Index(_) => unreachable!("`index` finds those rows"),
         }
         Ok(())
     }
 
-    /// The raw rows that pass the conditions, decoded.
+    /// Adds rows of the open range until the batch or the step is full; whether the range has ended.
+    fn drain(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        let source = self.source.as_mut().expect("it was opened");
+        let keep = self.parts.with_identity;
+        while let Some(row) = source.next()? {
+            let bytes = if self.reads_columns { row.bytes } else { &[] };
+            self.raw.push(bytes, keep.then_some((row.key, row.version)));
+            if !self.raw.has_room(self.batch_rows) || cx.take(1) == 0 {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The raw rows that pass the filters and conditions, decoded.
     fn decode(&mut self, cx: &StepContext<'_>) -> Result<Batch> {
+        let mut identities = std::mem::take(&mut self.raw.identities);
         let mut rows = self.raw.slices();
-        let parts = &mut self.parts;
-        let found = self.layout.decode(&rows, &parts.filter_columns, self.layout.defaults())?;
-        let kept = narrow(&mut parts.filter, found.columns(), rows.len(), cx.eval)?;
-        if let Some(kept) = &kept {
-            rows = kept.iter().filter_map(|row| rows.get(*row as usize).copied()).collect();
+        let (parts, layout) = (&mut self.parts, &self.layout);
+        let read = rows.len();
+        parts.key_filters.retain(|filter| !filter.is_useless());
+        for filter in &mut parts.key_filters {
+            let keys = layout.decode(&rows, &filter.columns, layout.defaults())?;
+            let kept = filter.passing(keys.columns(), rows.len());
+            retain(&mut rows, &kept);
+            retain(&mut identities, &kept);
         }
-        let is_found = |column: &usize| parts.filter_columns.contains(column);
-        let others: Vec<usize> =
-            parts.output.iter().copied().filter(|column| !is_found(column)).collect();
-        let mut others =
-            self.layout.decode(&rows, &others, self.layout.defaults())?.into_columns().into_iter();
-        let mut columns: Vec<Column> = parts
-            .output
-            .iter()
-            .map(|column| match parts.filter_columns.iter().position(|found| found == column) {
-                None => others.next().expect("a column for each that was not decoded yet"),
-                Some(at) => match &kept {
-                    None => found.column(at).clone(),
-                    Some(kept) => found.column(at).gather(kept),
-                },
-            })
-            .collect();
-        let count = rows.len();
-        self.removed += (found.rows() - count) as u64;
+        let unfiltered = rows.len();
+        for ScanConditions { columns, programs } in &mut parts.conditions {
+            let found = layout.decode(&rows, columns, layout.defaults())?;
+            if let Some(kept) = narrow(programs, found.columns(), rows.len(), cx.eval)? {
+                retain(&mut rows, &kept);
+                retain(&mut identities, &kept);
+            }
+        }
+        let mut columns = layout.decode(&rows, &parts.output, layout.defaults())?.into_columns();
         if parts.with_identity {
-            let all = std::mem::take(&mut self.raw.identities);
-            columns.extend(match kept {
-                None => identity_columns(&all),
-                Some(kept) => {
-                    let kept = kept.iter().filter_map(|row| all.get(*row as usize).cloned());
-                    identity_columns(&kept.collect::<Vec<Identity>>())
-                }
-            });
+            columns.extend(identity_columns(&identities));
         }
+        let count = rows.len();
+        self.filtered += (read - unfiltered) as u64;
+        self.removed += (unfiltered - count) as u64;
         self.raw.clear();
         Ok(Batch::new(columns, count))
+    }
+}
+
+/// Keeps the elements at ascending positions; an empty list stays empty.
+fn retain<T>(all: &mut Vec<T>, kept: &[u32]) {
+    if !all.is_empty() {
+        for (to, from) in kept.iter().enumerate() {
+            all.swap(to, *from as usize);
+        }
+        all.truncate(kept.len());
     }
 }
 
 impl Operator for Scan {
     fn removed(&self) -> u64 {
         self.removed
+    }
+
+    fn key_use(&self) -> KeyUse {
+        KeyUse { filtered: self.filtered, ..KeyUse::default() }
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {

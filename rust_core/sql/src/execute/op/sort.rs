@@ -4,6 +4,8 @@
 //! batches, then sorts and keeps the first n. Afterwards it accepts only rows that sort before the
 //! last of these, which preserves stability. If the input is ordered by the leading keys (`index`),
 //! it stops once no later row can qualify.
+//!
+//! Rows that exceed the memory are sorted and written as a run, and all runs are merged at the end.
 
 use std::cmp::Ordering;
 
@@ -15,6 +17,10 @@ use super::{Operator, Presorted, Progress, StepContext};
 use crate::bound::SortKey;
 use crate::execute::memory::Reservation;
 use crate::execute::merge_sort::MergeSort;
+use crate::execute::spill::SortedRuns;
+
+/// The size that a returned batch should not exceed by much, in bytes.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// Sorts the rows of `input`; a key's target is a column.
 pub(in crate::execute) struct Sort {
@@ -30,9 +36,12 @@ pub(in crate::execute) struct Sort {
     is_read: bool,
     /// All rows that there are, while they are sorted.
     sorting: Option<MergeSort>,
-    /// The numbers of the rows in order, once all are there.
+    /// The numbers of the rows in order, while they are returned or written as a run.
     order: Option<Vec<u32>>,
     emitted: usize,
+    /// Whether the rows have exceeded the memory, and become a run.
+    is_full: bool,
+    runs: Option<SortedRuns>,
     held: Reservation,
 }
 
@@ -46,10 +55,21 @@ impl Sort {
     ) -> Self {
         assert!(keys.iter().all(|key| usize::from(key.target) < types.len()), "keys are columns");
         let held = Reservation::new(if bound.is_some() { "TopN" } else { "Sort" });
-        let rows = RowStore::new(types);
-        let (is_read, sorting, order) = (false, None, None);
-        let (last, emitted) = (None, 0);
-        Self { input, keys, bound, presorted, rows, last, is_read, sorting, order, emitted, held }
+        Self {
+            input,
+            keys,
+            bound,
+            presorted,
+            rows: RowStore::new(types),
+            last: None,
+            is_read: false,
+            sorting: None,
+            order: None,
+            emitted: 0,
+            is_full: false,
+            runs: None,
+            held,
+        }
     }
 
     /// Keeps what may be among the first rows of a batch.
@@ -106,7 +126,7 @@ impl Sort {
         }
         let mut order = self.sorting.take().map(MergeSort::into_order).unwrap_or_default();
         order.truncate(self.bound.unwrap_or(usize::MAX));
-        if self.is_read {
+        if self.is_read || self.is_full {
             self.order = Some(order);
         } else {
             self.rows.retain(&order);
@@ -115,47 +135,75 @@ impl Sort {
         true
     }
 
-    fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        let order = self.rows.len() * MergeSort::BYTES;
-        cx.memory.resize(&mut self.held, self.rows.size_bytes() + order)
-    }
-}
-
-impl Operator for Sort {
-    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+    /// Reads and sorts on; whether there is an order.
+    fn read(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let held = cx.eval.meter.held();
-        while self.order.is_none() {
-            if !self.sort(cx) {
-                return Ok(Progress::Yield);
-            }
+        while self.sort(cx) {
             if self.order.is_some() {
-                break;
+                return Ok(true);
             }
             match self.input.step(cx)? {
                 Progress::Batch(batch) => {
                     self.is_read = self.ends_with(&batch);
                     self.take(batch);
-                    self.reserve(cx)?;
+                    let bytes = self.rows.size_bytes() + self.rows.len() * MergeSort::BYTES;
+                    self.is_full = !cx.memory.try_resize(&mut self.held, bytes)?;
                     cx.eval.meter.settle(held);
                 }
-                Progress::Yield => return Ok(Progress::Yield),
+                Progress::Yield => break,
                 Progress::Done => self.is_read = true,
             }
-            if self.is_read || self.has_too_many() {
+            if self.is_full && self.runs.is_none() {
+                self.runs = Some(SortedRuns::new(self.rows.types(), cx.memory)?);
+            }
+            if self.is_read || self.is_full || self.has_too_many() {
                 self.sorting = Some(MergeSort::new(self.rows.len()));
             }
         }
+        Ok(false)
+    }
+
+    /// The next rows in order, at most `rows_max`. After the last, all are dropped.
+    fn emit(&mut self, rows_max: usize, cx: &mut StepContext<'_>) -> Result<Progress> {
         let order = self.order.as_deref().unwrap_or_default();
         let left = order.get(self.emitted..).unwrap_or_default();
         if left.is_empty() {
+            self.rows = RowStore::new(&self.rows.types());
+            (self.order, self.emitted, self.last, self.is_full) = (None, 0, None, false);
+            cx.memory.resize(&mut self.held, 0)?;
             return Ok(Progress::Done);
         }
-        let rows = cx.take(left.len().min(BATCH_ROWS));
+        let rows = cx.take(left.len().min(rows_max));
         if rows == 0 {
             return Ok(Progress::Yield);
         }
         self.emitted += rows;
         Ok(Progress::Batch(self.rows.gather(left.get(..rows).unwrap_or_default())))
+    }
+}
+
+impl Operator for Sort {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        loop {
+            let is_written = self.is_read && self.sorting.is_none() && self.order.is_none();
+            if let Some(runs) = self.runs.as_mut().filter(|_| is_written) {
+                return runs.step(&self.keys, cx);
+            }
+            if !self.read(cx)? {
+                return Ok(Progress::Yield);
+            }
+            let row_bytes = self.rows.row_bytes();
+            if self.runs.is_none() {
+                return self.emit((BATCH_BYTES / (row_bytes + 1)).clamp(1, BATCH_ROWS), cx);
+            }
+            let progress = self.emit(SortedRuns::block_rows(row_bytes), cx)?;
+            let runs = self.runs.as_mut().expect("it has spilled");
+            match progress {
+                Progress::Batch(batch) => runs.push(&batch, cx.memory)?,
+                Progress::Yield => return Ok(Progress::Yield),
+                Progress::Done => runs.end_run(cx.memory)?,
+            }
+        }
     }
 }
 
@@ -165,7 +213,7 @@ pub(super) fn compare(columns: &[Column], keys: &[SortKey], a: usize, b: usize) 
 }
 
 /// The order of two rows that lie in different columns of the same types.
-fn compare_across(
+pub(in crate::execute) fn compare_across(
     keys: &[SortKey],
     (left, a): (&[Column], usize),
     (right, b): (&[Column], usize),

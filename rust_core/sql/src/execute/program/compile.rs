@@ -76,7 +76,7 @@ impl Compiler<'_> {
 }
 
 /// Whether a function is the code of an operator `=`.
-pub(in crate::execute) fn is_equality(procedure: u32) -> bool {
+pub(crate) fn is_equality(procedure: u32) -> bool {
     catalog::operators_named("=").any(|operator| operator.procedure == procedure)
 }
 

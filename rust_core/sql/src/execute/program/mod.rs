@@ -19,8 +19,9 @@ mod shape;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use compile::is_equality;
 pub use compile::same_keys;
-pub(super) use compile::{Compiler, is_equality, same_form};
+pub(super) use compile::{Compiler, same_form};
 pub(super) use shape::{Shape, Source};
 
 use phantom_base::Result;

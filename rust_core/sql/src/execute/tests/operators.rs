@@ -231,7 +231,7 @@ fn memory_beyond_the_limit_is_refused_by_name() {
     for (text, operator) in [
         ("SELECT i FROM n ORDER BY -i", "Sort"),
         ("SELECT i, count(*) FROM n GROUP BY i", "HashAggregate"),
-        ("SELECT count(DISTINCT i) FROM n", "HashAggregate"),
+        ("SELECT count(DISTINCT i) FROM n", "Distinct"),
         ("SELECT DISTINCT i FROM n", "Distinct"),
         ("SELECT row_number() OVER (ORDER BY i) FROM n", "WindowAgg"),
         ("SELECT a.i FROM n a, n b WHERE a.i = b.i", "HashJoin"),

@@ -25,11 +25,16 @@ use crate::catalog::{Index, Table};
 use crate::execute::implied::{Comparison, Premises, bare};
 use crate::execute::program::{Compiler, Shape, is_equality, same_keys};
 
+/// The most rows that are looked up through an index that conditions have chosen.
+pub(super) const LOOKED_UP_MAX: usize = 8_192;
+
 /// What a scan reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::execute) enum Access {
     /// The rows of these keys, in key order, each once.
     Keys(Vec<Vec<u8>>),
+    /// The rows whose keys begin with one of these, which ascend.
+    Prefixes(Vec<Vec<u8>>),
     /// All rows from `start`, included, to `end`, not included.
     Range {
         /// `None` is from the first.
@@ -52,6 +57,8 @@ pub(in crate::execute) struct Entries {
     pub places: Vec<Place>,
     /// In which order they name rows, if that is wanted.
     pub sorted: Option<Sorted>,
+    /// The number of rows beyond which the index is abandoned.
+    pub rows_max: usize,
     /// What is read where that takes longer, or the snapshot is older than the index.
     pub instead: Box<Access>,
 }
@@ -73,7 +80,7 @@ impl Access {
     /// In which order it has rows, if that is wanted.
     pub fn sorted(&self) -> Option<Sorted> {
         match self {
-            Self::Keys(_) | Self::Range { .. } => None,
+            Self::Keys(_) | Self::Prefixes(_) | Self::Range { .. } => None,
             Self::Sorted(_, sorted) => Some(*sorted),
             Self::Index(entries) => entries.sorted,
         }
@@ -151,7 +158,7 @@ impl Way<'_> {
     fn access(self, table: &Table, instead: Access) -> Access {
         let relation = self.index.relation(table).into();
         let (places, sorted, instead) = (self.places, self.sorted, Box::new(instead));
-        Access::Index(Entries { relation, places, sorted, instead })
+        Access::Index(Entries { relation, places, sorted, rows_max: LOOKED_UP_MAX, instead })
     }
 }
 

@@ -3,19 +3,24 @@
 //! ```text
 //! access    chooses the keys to read             span   the key range of a condition
 //! order     matches key order to ORDER BY        read   reads entries, then their rows
+//! feed      look-ups by the keys of a join       transient  hash indexes for subqueries
 //! ```
 //!
 //! The size of a range is not known in advance. A scan therefore starts with an index, and falls
 //! back to the table once the index has yielded more rows than are worth looking up.
 
 mod access;
+mod feed;
 mod order;
 mod read;
 mod span;
+mod transient;
 
 pub(in crate::execute) use access::{Access, access};
+pub(in crate::execute) use feed::{FedKeys, FedScan, KeyFeed, KeyFilter};
 pub(in crate::execute) use order::{Order, Presorted, Sorted};
 pub(in crate::execute) use read::scan_rows;
+pub(in crate::execute) use transient::{TransientIndexes, TransientScan};
 
 use phantom_types::TypeId;
 

@@ -18,13 +18,11 @@ use super::access::{Entries, Place};
 use super::order::{Order, Presorted, Sorted};
 use crate::catalog::Table;
 use crate::execute::memory::Reservation;
-use crate::execute::op::{Operator, Progress, Scan, ScanParts, StepContext};
+use crate::execute::op::{KeyUse, Operator, Progress, Scan, ScanParts, StepContext};
 use crate::execute::{RowSource, ScannedRow};
 
-/// So many rows are looked up that an index names.
-const LOOKED_UP_MAX: usize = 8_192;
-/// Their keys take so much at most.
-const LOOKED_UP_BYTES: usize = 1 << 20;
+/// The most bytes of row keys that are collected, for each row that may be looked up.
+const KEY_BYTES: usize = 128;
 /// To look up one row takes as long as to read so many that lie behind each other.
 const CLOSE: usize = 4;
 /// So many are read before that is judged; fewer than that are looked up.
@@ -35,7 +33,7 @@ pub(in crate::execute) fn scan_rows(
     mut parts: ScanParts,
     order: Option<&Order<'_>>,
 ) -> Box<dyn Operator> {
-    if matches!(parts.access, Access::Keys(_) | Access::Range { .. }) {
+    if matches!(parts.access, Access::Keys(_) | Access::Prefixes(_) | Access::Range { .. }) {
         return Box::new(Scan::new(parts));
     }
     let ahead = std::mem::replace(&mut parts.access, Access::Keys(Vec::new()));
@@ -55,6 +53,7 @@ pub(in crate::execute) fn scan_rows(
         walk: None,
         returned: Set::new(),
         is_reading: false,
+        has_left_index: false,
         held: Reservation::new("Index Scan"),
     })
 }
@@ -96,6 +95,7 @@ struct IndexScan {
     /// The keys of rows that were looked up before.
     returned: Set<Vec<u8>>,
     is_reading: bool,
+    has_left_index: bool,
     held: Reservation,
 }
 
@@ -112,9 +112,9 @@ impl IndexScan {
         while let Some(Access::Index(index)) = &mut self.ahead {
             let named = &mut self.named;
             let is_first = named.at == 0 && named.source.is_none();
-            let is_many = named.keys.len() + self.returned.len() > LOOKED_UP_MAX;
+            let is_many = named.keys.len() + self.returned.len() > index.rows_max;
             if is_many
-                || named.bytes > LOOKED_UP_BYTES
+                || named.bytes > (index.rows_max * KEY_BYTES).min(cx.memory.spare_bytes())
                 || is_first && !cx.storage.is_as_new_as(&self.table)?
             {
                 let next = std::mem::replace(index.instead.as_mut(), Access::Keys(Vec::new()));
@@ -122,7 +122,7 @@ impl IndexScan {
                 assert!(is_table || self.returned.is_empty(), "rows come by one index alone");
                 let bytes = if self.returned.is_empty() { 0 } else { named.bytes };
                 self.named = Named { bytes, ..Named::default() };
-                self.ahead = Some(next);
+                (self.ahead, self.has_left_index) = (Some(next), true);
                 continue;
             }
             let sorted = index.sorted;
@@ -261,6 +261,10 @@ impl Named {
 impl Operator for IndexScan {
     fn removed(&self) -> u64 {
         self.scan.removed()
+    }
+
+    fn key_use(&self) -> KeyUse {
+        KeyUse { has_left_index: self.has_left_index, ..self.scan.key_use() }
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {

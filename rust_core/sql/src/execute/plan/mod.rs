@@ -2,25 +2,30 @@
 //!
 //! Inner joins (ON or commas) and WHERE are flattened into one set of items and conditions. A
 //! condition on a single item is pushed down to it. An equality between two sides becomes a hash
-//! key, and the rest is checked on pairs. Items join in FROM order, but those connected by an
-//! equality go first.
+//! key, and the rest is checked on pairs. With estimates, `search` chooses the join order. Without
+//! them, items join in FROM order, but those connected by an equality go first.
 //!
-//! Any other join is one item. ON conditions on only its right side are pushed there. Outer
+//! Any other join is then one item. ON conditions on only its right side are pushed there. Outer
 //! conditions on only its left side are pushed there, and others stay above. Nothing is pushed into
 //! a full join.
 //!
 //! Conditions on the same rows are checked cheapest first, starting with those that read no
 //! columns. Ties keep the order of FROM and WHERE.
 //!
-//! The right side of each join is the build side. With statistics, that is the smaller side, and
-//! inner joins with small results come first. Without statistics, the written order stays.
+//! The right side of each join is the build side. `lookup` feeds its keys to scans of the left side.
 
+mod lookup;
+mod search;
+
+pub(super) use lookup::{GET, KeyPart, Lookup, column_of};
+
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 
-use super::estimate::{Estimate, Estimator};
-use super::op::Role;
+use super::estimate::{Estimate, Estimator, UNKNOWN_PART};
+use super::op::{KeyFeed, Role};
 use super::program::{Source, is_equality, same_keys};
-use crate::bound::{DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query};
+use crate::bound::{DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query, Rows};
 
 /// The most tables of a query: operators nest as deep as joins do.
 const RELATIONS_MAX: usize = 500;
@@ -30,22 +35,12 @@ const RELATIONS_MAX: usize = 500;
 pub(super) enum Plan<'q> {
     /// One row without columns.
     OneRow,
-    /// Rows of a relation under conditions on it alone.
-    Scan { relation: u16, conditions: Vec<&'q Expr> },
+    /// Rows of a relation under conditions on it alone, and the feeds of joins above.
+    Scan { relation: u16, conditions: Vec<&'q Expr>, feeds: Vec<Arc<KeyFeed>> },
     /// All rows of a relation that is no table.
     Derived(&'q Derived),
     /// Pairs of rows.
-    Join {
-        kind: JoinKind,
-        left: Box<Plan<'q>>,
-        right: Box<Plan<'q>>,
-        /// Equal sides, the left one over the left.
-        keys: Vec<(&'q Expr, &'q Expr)>,
-        /// What else holds of pairs.
-        residual: Vec<&'q Expr>,
-        /// Whether it is the right side whose rows it keeps: of a join that keeps some of one side.
-        is_turned: bool,
-    },
+    Join(Box<Join<'q>>),
     /// Each row of an input with the rows that are made for it.
     Each {
         /// Whether a row for which there are none is kept, with NULLs.
@@ -59,7 +54,35 @@ pub(super) enum Plan<'q> {
     Filter { input: Box<Plan<'q>>, conditions: Vec<&'q Expr> },
 }
 
-impl Plan<'_> {
+/// A hash join, or a nested loop if it has no keys.
+#[derive(Debug)]
+pub(super) struct Join<'q> {
+    pub kind: JoinKind,
+    pub left: Plan<'q>,
+    pub right: Plan<'q>,
+    /// Equal sides, the left one over the left.
+    pub keys: Vec<(&'q Expr, &'q Expr)>,
+    /// What else holds of pairs.
+    pub residual: Vec<&'q Expr>,
+    /// Whether it is the right side whose rows it keeps: of a join that keeps some of one side.
+    pub is_turned: bool,
+    /// The scans of the left side that get the keys of the right side.
+    pub feeds: Vec<Arc<KeyFeed>>,
+    /// The estimated rows of the join, and of its right side.
+    pub rows: Option<Estimate>,
+    built_rows: Option<f64>,
+}
+
+impl<'q> Plan<'q> {
+    /// The relation and the conditions, if it is a scan, filtered or not.
+    fn as_scan(&self) -> Option<(u16, &[&'q Expr])> {
+        match self {
+            Self::Scan { relation, conditions, .. } => Some((*relation, conditions)),
+            Self::Filter { input, .. } => input.as_scan(),
+            _ => None,
+        }
+    }
+
     /// Which step of its query it is.
     pub fn role(&self) -> Role {
         let (left, right) = self.place();
@@ -74,7 +97,7 @@ impl Plan<'_> {
             Self::Scan { relation, .. } => (*relation, *relation),
             Self::Derived(derived) => (derived.relation, derived.relation),
             Self::Filter { input, .. } => input.place(),
-            Self::Join { left, right, .. } => (left.place().0, right.place().0),
+            Self::Join(join) => (join.left.place().0, join.right.place().0),
             Self::Each { input, derived, .. } => (input.place().0, derived.relation),
         }
     }
@@ -99,9 +122,6 @@ struct Item<'q> {
     conditions: Vec<Condition<'q>>,
 }
 
-/// The most items whose order is looked for: each is compared with all others.
-const ORDERED_MAX: usize = 32;
-
 /// Rows that are joined with others: what makes them, the relations that they are of, and how many they are.
 struct Side<'q> {
     plan: Plan<'q>,
@@ -115,12 +135,47 @@ struct Side<'q> {
 /// `XX000` if FROM names a relation twice or one that is not there; `54001` for too many.
 pub(super) fn plan<'q>(query: &'q Query, with: &Estimator<'_>) -> Result<Plan<'q>> {
     check_relations(query, with.tables.len())?;
+    // Without a join there is nothing to choose.
+    let unknown = Estimator { known: &[], ..*with };
+    let with = if query.has_join() { with } else { &unknown };
+    let mut plan = found(query, with).plan;
+    lookup::add_feeds(&mut plan, with);
+    Ok(plan)
+}
+
+fn found<'q>(query: &'q Query, with: &Estimator<'_>) -> Side<'q> {
     let (mut items, mut conditions) = (Vec::new(), Vec::new());
     for tree in &query.from {
         flatten(tree, &mut items, &mut conditions);
     }
     split(query.filter.as_ref(), &mut conditions);
-    Ok(joined(items, conditions, with).plan)
+    joined(items, conditions, with)
+}
+
+/// A guess at the rows of a derived relation, if the statement has estimates at all.
+fn derived_rows(derived: &Derived, with: &Estimator<'_>) -> Option<Estimate> {
+    /// For functions and queries of WITH. Too low a guess costs less than one too high: the small
+    /// side is built, and its real size decides on look-ups.
+    const UNKNOWN_ROWS: f64 = 100.0;
+    with.known.iter().find(|known| known.is_some())?;
+    let of_query = |query: &Query| {
+        check_relations(query, with.tables.len()).ok()?;
+        Some(with.returned(query, found(query, with).rows?))
+    };
+    let rows = match &derived.rows {
+        Rows::Query(nested) => of_query(&nested.query),
+        Rows::Set { of, .. } => of.iter().map(of_query).sum(),
+        Rows::Values(rows) => u32::try_from(rows.len()).ok().map(f64::from),
+        _ => None,
+    };
+    Some(Estimate { rows: rows.unwrap_or(UNKNOWN_ROWS), is_guess: true })
+}
+
+impl Query {
+    /// Whether its own FROM joins anything, so that its plan depends on statistics.
+    pub fn has_join(&self) -> bool {
+        matches!(self.from.as_slice(), [_, _, ..] | [JoinTree::Join { .. }])
+    }
 }
 
 fn check_relations(query: &Query, tables: usize) -> Result<()> {
@@ -183,94 +238,15 @@ fn flatten<'q>(tree: &'q JoinTree, items: &mut Vec<Item<'q>>, conditions: &mut V
     items.push(Item { tree, relations, needs, conditions: Vec::new() });
 }
 
-/// Puts items into the order in which their joins have the smallest results, as far as conditions connect them; they
-/// stay as they are where that cannot be said.
-fn order<'q>(
-    items: Vec<Item<'q>>,
-    conditions: &[Condition<'q>],
-    with: &Estimator<'_>,
-) -> Vec<Item<'q>> {
-    let rows = |item: &Item<'q>| match item.tree {
-        JoinTree::Relation(relation) => {
-            let conditions: Vec<&Expr> = item.conditions.iter().map(|it| it.expr).collect();
-            with.scan(*relation, &conditions)
-        }
-        _ => None,
-    };
-    if !(3..=ORDERED_MAX).contains(&items.len()) {
-        return items; // Of two the sides are chosen when they are joined.
-    }
-    let Some(rows) = items.iter().map(rows).collect::<Option<Vec<Estimate>>>() else {
-        return items;
-    };
-    let Some(places) = smallest_first(&items, &rows, conditions, with) else { return items };
-    let mut items: Vec<Option<Item<'q>>> = items.into_iter().map(Some).collect();
-    let ordered = places.into_iter().filter_map(|at| items.get_mut(at)?.take());
-    ordered.collect()
-}
-
-/// The places of items, each behind those with which it has the fewest pairs.
-fn smallest_first(
-    items: &[Item<'_>],
-    rows: &[Estimate],
-    conditions: &[Condition<'_>],
-    with: &Estimator<'_>,
-) -> Option<Vec<usize>> {
-    // Pairs of one side and an item; `None` where no condition connects them.
-    let pairs = |(relations, of): (&Set<u16>, Estimate), at: usize| -> Option<Option<Estimate>> {
-        let (item, rows) = (items.get(at)?, rows.get(at)?);
-        let keys = conditions.iter().filter_map(|it| equated(it, relations, &item.relations));
-        let keys: Vec<_> = keys.collect();
-        if keys.is_empty() {
-            return Some(None);
-        }
-        with.join(JoinKind::Inner, (Some(of), Some(*rows)), keys, false).map(Some)
-    };
-    let mut best: Option<(f64, usize)> = None;
-    for (a, (item, of)) in items.iter().zip(rows).enumerate() {
-        for b in a + 1..items.len() {
-            if let Some(found) = pairs((&item.relations, *of), b)?
-                && best.is_none_or(|(least, _)| found.rows < least)
-            {
-                let is_smaller = of.rows <= rows.get(b)?.rows;
-                best = Some((found.rows, if is_smaller { a } else { b }));
-            }
-        }
-    }
-    let (_, first) = best?;
-    let mut places = vec![first];
-    let (mut relations, mut of) = (items.get(first)?.relations.clone(), *rows.get(first)?);
-    while places.len() < items.len() {
-        let mut next: Option<(Estimate, usize)> = None;
-        for at in (0..items.len()).filter(|at| !places.contains(at)) {
-            if let Some(found) = pairs((&relations, of), at)?
-                && next.is_none_or(|(least, _)| found.rows < least.rows)
-            {
-                next = Some((found, at));
-            }
-        }
-        // What nothing connects comes last, and then in the order of FROM.
-        let unconnected = || (0..items.len()).find(|at| !places.contains(at));
-        let at = if let Some((found, at)) = next {
-            of = found;
-            at
-        } else {
-            let at = unconnected()?;
-            of.rows *= rows.get(at)?.rows;
-            at
-        };
-        relations.extend(&items.get(at)?.relations);
-        places.push(at);
-    }
-    Some(places)
-}
-
 /// The inner join of all items under all conditions.
 fn joined<'q>(
     mut items: Vec<Item<'q>>,
     conditions: Vec<Condition<'q>>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
+    if search::applies(&items, with) {
+        return search::best(&items, conditions, with);
+    }
     let mut open = Vec::new();
     for condition in conditions {
         // One that reads nothing holds of all rows or of none: the first item checks it.
@@ -281,10 +257,9 @@ fn joined<'q>(
         }
     }
     if items.is_empty() {
-        let rows = Some(Estimate { rows: 1.0, is_most: false });
+        let rows = Some(Estimate { rows: 1.0, is_guess: false });
         return filtered(Side { plan: Plan::OneRow, relations: Set::new(), rows }, &open);
     }
-    let mut items = order(items, &open, with);
     let mut side = planned(items.remove(0), with);
     let mut items: Map<usize, Item<'q>> = items.into_iter().enumerate().collect();
     let home: Map<u16, usize> =
@@ -301,7 +276,7 @@ fn joined<'q>(
                 let conditions = [item.conditions, here].concat();
                 each(false, side, derived, conditions)
             }
-            _ => join(JoinKind::Inner, side, planned(item, with), here, with),
+            _ => join(JoinKind::Inner, (side, planned(item, with)), here, None, with),
         };
         side.relations = both;
     }
@@ -342,11 +317,12 @@ fn planned<'q>(item: Item<'q>, with: &Estimator<'_>) -> Side<'q> {
             let (simple, nested) = without_queries(item.conditions);
             let conditions = in_order(&simple);
             let rows = with.scan(*relation, &conditions);
-            let plan = Plan::Scan { relation: *relation, conditions };
+            let plan = Plan::Scan { relation: *relation, conditions, feeds: Vec::new() };
             filtered(Side { plan, relations: item.relations, rows }, &nested)
         }
         JoinTree::Derived(derived) => {
-            let side = Side { plan: Plan::Derived(derived), relations: item.relations, rows: None };
+            let rows = derived_rows(derived, with);
+            let side = Side { plan: Plan::Derived(derived), relations: item.relations, rows };
             filtered(side, &item.conditions)
         }
         JoinTree::Join { kind, left, right, on } => {
@@ -380,7 +356,7 @@ fn planned<'q>(item: Item<'q>, with: &Estimator<'_>) -> Side<'q> {
             for_right.extend(of_right);
             let left = joined(left_items, for_left, with);
             let right = joined(right_items, for_right, with);
-            filtered(join(*kind, left, right, of_pairs, with), &above)
+            filtered(join(*kind, (left, right), of_pairs, None, with), &above)
         }
     }
 }
@@ -399,11 +375,12 @@ fn each<'q>(
     filtered(Side { plan, relations, rows: None }, &nested)
 }
 
+/// Joins two sides. `builds_left` says which is built; by default it is the smaller one.
 fn join<'q>(
     kind: JoinKind,
-    left: Side<'q>,
-    right: Side<'q>,
+    (mut left, mut right): (Side<'q>, Side<'q>),
     conditions: Vec<Condition<'q>>,
+    builds_left: Option<bool>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
     let (mut keys, mut residual) = (Vec::new(), Vec::new());
@@ -420,16 +397,15 @@ fn join<'q>(
     };
     let residual = in_order(&residual);
     let sizes = (left.rows, right.rows);
-    let rows = with.join(kind, sizes, keys.iter().copied(), !residual.is_empty());
+    let rows = with.join(kind, sizes, &keys, !residual.is_empty());
     let is_smaller = matches!(sizes, (Some(left), Some(right)) if left.rows < right.rows);
     let can_turn = match kind {
         JoinKind::Inner => true,
         JoinKind::Full => false,
         JoinKind::Left | JoinKind::Semi | JoinKind::Anti => !keys.is_empty(),
     };
-    let turns = is_smaller && can_turn;
+    let turns = builds_left.unwrap_or(is_smaller) && can_turn;
     let relations = left.relations.union(&right.relations).copied().collect();
-    let (mut left, mut right) = (Box::new(left.plan), Box::new(right.plan));
     if turns {
         std::mem::swap(&mut left, &mut right);
         for (left, right) in &mut keys {
@@ -437,7 +413,10 @@ fn join<'q>(
         }
     }
     let is_turned = turns && kind != JoinKind::Inner;
-    let plan = Plan::Join { kind, left, right, keys, residual, is_turned };
+    let (feeds, built_rows) = (Vec::new(), right.rows.map(|estimate| estimate.rows));
+    let (left, right) = (left.plan, right.plan);
+    let join = Join { kind, left, right, keys, residual, is_turned, feeds, rows, built_rows };
+    let plan = Plan::Join(Box::new(join));
     filtered(Side { plan, relations, rows }, &nested)
 }
 
@@ -446,13 +425,18 @@ fn without_queries(conditions: Vec<Condition<'_>>) -> (Vec<Condition<'_>>, Vec<C
     conditions.into_iter().partition(|condition| !condition.expr.has_subquery())
 }
 
-/// Rows under conditions of which nobody knows how many they leave: it may be all.
+/// Rows under conditions of unknown selectivity.
 fn filtered<'q>(side: Side<'q>, conditions: &[Condition<'q>]) -> Side<'q> {
     if conditions.is_empty() {
         return side;
     }
-    let rows = side.rows.map(|rows| Estimate { is_most: true, ..rows });
-    let plan = Plan::Filter { input: Box::new(side.plan), conditions: in_order(conditions) };
+    let rows = side.rows.map(|of| Estimate { rows: of.rows * UNKNOWN_PART, is_guess: true });
+    let (input, mut all) = match side.plan {
+        Plan::Filter { input, conditions } => (input, conditions),
+        plan => (Box::new(plan), Vec::new()),
+    };
+    all.extend(in_order(conditions));
+    let plan = Plan::Filter { input, conditions: all };
     Side { plan, rows, ..side }
 }
 

@@ -1,0 +1,89 @@
+//! Duplicate elimination that spills.
+//!
+//! Once the table of keys may not grow, rows with other keys are partitioned. After the input has
+//! ended, each partition passes through an empty table in turn.
+
+use phantom_base::Result;
+use phantom_types::{Batch, Column, Selection};
+
+use super::{Partitions, Run};
+use crate::execute::key_table::{KeyTable, row_key};
+use crate::execute::memory::{Memory, Reservation};
+use crate::execute::op::{Operator, Progress, StepContext};
+
+/// Finds the first row of each key.
+pub(in crate::execute) struct SeenRows {
+    /// The positions of the key columns.
+    over: Vec<usize>,
+    may_spill: bool,
+    keys: KeyTable,
+    overflow: Option<Partitions>,
+    /// The partition that is being read, and its level.
+    current: Option<(Run, u32)>,
+    pending: Vec<(Run, u32)>,
+    held: Reservation,
+}
+
+impl SeenRows {
+    /// If it may spill, first rows can come out of order.
+    pub fn new(over: Vec<usize>, may_spill: bool) -> Self {
+        let (keys, held) = (KeyTable::default(), Reservation::new("Distinct"));
+        Self { over, may_spill, keys, overflow: None, current: None, pending: Vec::new(), held }
+    }
+
+    /// The selected rows that are the first of their keys, except those that are left to `rest`.
+    pub fn first_rows(
+        &mut self,
+        columns: &[Column],
+        selection: Selection<'_>,
+        memory: &mut Memory,
+    ) -> Result<Vec<u32>> {
+        let keys: Vec<&Column> = self.over.iter().filter_map(|at| columns.get(*at)).collect();
+        let (is_full, mut key) = (self.overflow.is_some(), Vec::with_capacity(32));
+        let is_new = |row: &usize| {
+            row_key(keys.iter().copied(), *row, &mut key);
+            if is_full { self.keys.find(&key).is_none() } else { self.keys.insert(&key).1 }
+        };
+        let new: Vec<u32> = selection.iter().filter(is_new).map(|row| row as u32).collect();
+        if let Some(overflow) = &mut self.overflow {
+            let keys: Vec<Column> = keys.into_iter().cloned().collect();
+            overflow.push((columns, &keys), new, memory)?;
+            return Ok(Vec::new());
+        }
+        let bytes = self.keys.size_bytes();
+        if self.may_spill && !memory.try_resize(&mut self.held, bytes)? {
+            let level = self.current.as_ref().map_or(0, |(_, level)| *level);
+            self.overflow = Some(Partitions::new(level));
+        }
+        memory.resize(&mut self.held, bytes)?;
+        Ok(new)
+    }
+
+    /// The first rows among those that were spilled. The input must have ended.
+    pub fn rest(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        loop {
+            let progress = self.current.as_mut().map(|(run, _)| run.step(cx)).transpose()?;
+            match progress {
+                Some(Progress::Yield) => return Ok(Progress::Yield),
+                Some(Progress::Batch(batch)) => {
+                    let first = self.first_rows(batch.columns(), batch.selection(), cx.memory)?;
+                    if !first.is_empty() {
+                        let columns = batch.columns().iter().map(|column| column.gather(&first));
+                        return Ok(Progress::Batch(Batch::new(columns.collect(), first.len())));
+                    }
+                }
+                Some(Progress::Done) | None => {
+                    if let Some(overflow) = self.overflow.take() {
+                        self.pending.extend(overflow.into_runs(cx.memory)?);
+                    }
+                    self.keys = KeyTable::default();
+                    cx.memory.resize(&mut self.held, 0)?;
+                    self.current = self.pending.pop();
+                    if self.current.is_none() {
+                        return Ok(Progress::Done);
+                    }
+                }
+            }
+        }
+    }
+}
