@@ -32,8 +32,8 @@ def kv_id(key: bytes) -> bytes:
 def shard_of_text(text: str, count: int) -> int:
     """Return which of `count` shards holds a text in the distribution column, from 0."""
 
-def check_setting(name: str, value: str) -> None:
-    """Raise `CoreError` unless a session could set `name` to `value`."""
+def check_setting(name: str, value: str) -> str:
+    """Return `value` in the setting's own unit. Raises `CoreError` if it is invalid."""
 
 class CoreError(Exception):
     """An error from the core: `args` are (SQLSTATE, message)."""
@@ -205,6 +205,9 @@ class Reactor:
 
     def look(self, token: int) -> None:
         """End at once; the snapshot of the node's state is then at least as new as this call."""
+
+    def shard_sizes(self, token: int) -> None:
+        """List the estimated size of each shard of each distributed table."""
 
     def distributed_tables(self, token: int) -> None:
         """List the distributed and reference tables of all databases."""

@@ -24,8 +24,14 @@ DECISIONS = 19
 HISTORY = 20
 #: The ranges of sets that are allocated for shards, by their first set.
 SHARD_RANGES = 21
+#: The wanted placements by group, and the one row about the job that changes them.
+PLACEMENTS = 22
+REBALANCING = 23
 #: The list of nodes, in one row.
 NODE_LIST = 30
+
+#: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
+SHARD_ID_FACTOR = 1_000
 
 #: The OID counter, and its first value. As in PostgreSQL, users' objects have no lower OID.
 OID_COUNTER = 1

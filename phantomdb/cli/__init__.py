@@ -7,7 +7,7 @@ import click
 #: Each command's module, which is imported only when the command runs.
 _COMMANDS = {name: name for name in ("start", "status", "demo", "cert", "saga")} | {
     name: f"operate.{name}"
-    for name in ("stop", "ha", "node", "shard", "proxy", "decision", "token", "audit")
+    for name in ("stop", "ha", "node", "shard", "rebalance", "proxy", "decision", "token", "audit")
 }
 
 
@@ -41,8 +41,9 @@ phantomdb cert authority            create TLS certificates
 phantomdb saga work MODULE          run sagas; also list, retry or abort them
 phantomdb ha switchover             change the primary
 phantomdb proxy haproxy             print an HAProxy configuration
-phantomdb node list                 list the members
+phantomdb node list                 list the members; also drain or remove one
 phantomdb shard list                list the shards and their leaders
+phantomdb rebalance status          show, plan, start or stop moves of shards
 phantomdb stop --address H:P        drain and stop a node
 phantomdb decision list             show cluster events and their causes
 phantomdb token create ROLE         create a token for the admin API

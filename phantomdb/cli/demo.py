@@ -40,6 +40,11 @@ FAILED, REFUSED, INTERRUPTED = 1, 3, 130
     help="Fault to inject during writes: kill-leader (with flights) or failover (with bank).",
 )
 @click.option(
+    "--add-node",
+    is_flag=True,
+    help="Add a node during writes, and show its shards move (with flights).",
+)
+@click.option(
     "--keep", is_flag=True, help="Keep the cluster running until Ctrl-C, and keep its files."
 )
 @click.option(
@@ -59,6 +64,7 @@ def demo(
     nodes: str,
     load: str,
     trouble: str,
+    add_node: bool,
     keep: bool,
     directory: Path | None,
     rows: int | None,
@@ -79,6 +85,8 @@ def demo(
         raise click.UsageError(f"--trouble {trouble} does not go with --load {load}")
     if trouble != "none" and nodes == "1":
         raise click.UsageError(f"--trouble {trouble} needs --nodes 3: one has nobody to take over")
+    if add_node and load != "flights":
+        raise click.UsageError(f"--add-node does not go with --load {load}")
     # SIGTERM ends it as Ctrl-C does: with all of its processes.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     world = RealWorld.make()
@@ -92,7 +100,7 @@ def demo(
         # Only now, so that `phantomdb --help` works where psycopg is missing.
         from phantomdb.demo.run import Demo, Plan  # noqa: PLC0415
 
-        plan = Plan(int(nodes), load, trouble != "none", keep, directory, rows)
+        plan = Plan(int(nodes), load, trouble != "none", keep, directory, rows, add_node)
         failed = Demo(plan, output, world.clock, world.random).run()
     except PhantomError as error:
         output.fail(error)

@@ -91,6 +91,27 @@ class TerminalOutput:
             task = bar.add_task(label, total=total)
             yield lambda rows: bar.advance(task, rows)
 
+    @contextmanager
+    def gauge(self, unit: str) -> Iterator[Callable[[int, int, str], None]]:
+        """Show progress toward a total that may change. Yields a function of done, total, note."""
+        said_ns = self._clock.monotonic_ns()
+
+        def say(done: int, total: int, note: str) -> None:
+            nonlocal said_ns
+            if self._clock.monotonic_ns() - said_ns >= LINE_S * 1e9:
+                said_ns = self._clock.monotonic_ns()
+                self._err.print(f"{done:,} of {total:,} {unit}, {escape(note)}", highlight=False)
+
+        if not self._err.is_terminal:
+            yield say
+            return
+        columns = BarColumn(), MofNCompleteColumn(), TextColumn(unit + ", {task.description}")
+        with Progress(*columns, TimeLeft(), console=self._err, transient=True) as bar:
+            task = bar.add_task("starting", total=None)
+            yield lambda done, total, note: bar.update(
+                task, completed=done, total=total, description=escape(note)
+            )
+
     def fail(self, error: PhantomError) -> None:
         """Print an error and its hint to stderr."""
         self._err.print(f"phantomdb: {escape(error.message)}", highlight=False, soft_wrap=True)

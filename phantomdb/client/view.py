@@ -103,6 +103,8 @@ class ClusterView:
     is_paused: bool = False
     #: A scheduled switchover: `at`, `from`, and optionally `to`.
     scheduled: dict[str, str] = field(default_factory=dict)
+    #: The name of the member whose view this is.
+    answered_by: str = ""
 
     @property
     def primary(self) -> Member | None:
@@ -133,9 +135,10 @@ class ClusterView:
         raise NoSuchGroup(f"the cluster has no group {number}")
 
     def lag(self, node: str) -> int | None:
-        """Return a node's largest lag in entries, or `None` if some group does not report it."""
-        lags = [[r.lag for r in group.replicas if r.node == node] for group in self.groups]
-        return max((lag[0] for lag in lags), default=0) if all(lags) else None
+        """Return a node's largest lag in entries, or `None` if group 1 or 2 does not report it."""
+        lags = {g.id: r.lag for g in self.groups for r in g.replicas if r.node == node}
+        is_known = all(g.id in lags for g in self.groups if g.id < FIRST_SHARD_GROUP)
+        return max(lags.values(), default=0) if is_known else None
 
 
 def look(address: Address, timeout_s: float) -> ClusterView:
@@ -242,6 +245,7 @@ def _view(body: bytes) -> ClusterView:
         str(answer.get("network", "")),
         bool(answer.get("pause")),
         dict(answer.get("scheduled_switchover", {})),
+        str(answer.get("answered_by", "")),
     )
 
 

@@ -54,8 +54,7 @@ class Control:
     def _take(self, peer: int, message: bytes) -> None:
         match messages.decode(message):
             case GroupReport() as report:
-                self._reports.heard(report)
-                self._roster.heard_of_groups(report)
+                self._roster.heard_of_groups(self._reports.heard(peer, report))
             case NodeReport() as report:
                 self._roster.heard(peer, report)
             case HandOver() as wish:

@@ -337,6 +337,11 @@ class Node:
         found = await self._reactor.ask(self._core.distributed_tables)
         return [(database, table) for database, table in cbor2.loads(cast("bytes", found))]
 
+    async def shard_sizes(self) -> list[tuple[int, int, int]]:
+        """Return the table's OID, the group and the estimated bytes of each distributed shard."""
+        found = cbor2.loads(cast("bytes", await self._reactor.ask(self._core.shard_sizes)))
+        return [(table, number + 1, size_bytes) for table, number, size_bytes in found]
+
     async def role(self, name: str, whence: str) -> KnownRole:
         """Look up a role in this node's catalog, for a login from the address `whence`."""
         found = await self._reactor.ask(lambda token: self._core.role(token, name, whence))
@@ -381,6 +386,17 @@ class Node:
         notices = [_fields(remark) for remark in remarks]
         changed = [[oid, it] for oid, it in objects.items()]
         self._core.resume(session, event, cbor2.dumps([1, changed, notices]))
+
+    def answer_call(
+        self,
+        session: int,
+        event: int,
+        rows: Sequence[Sequence[str | None]],
+        remarks: Sequence[Remark],
+    ) -> None:
+        """Answer a `CallWanted` with the function's rows, as text."""
+        notices = [_fields(remark) for remark in remarks]
+        self._core.resume(session, event, cbor2.dumps([7, rows, notices]))
 
     def fail_session(self, session: int, event: int, error: PhantomError) -> None:
         """Answer a session's request with an error."""

@@ -58,9 +58,13 @@ class Profile(NamedTuple):
     #: The initial settings of every session.
     settings: Sequence[tuple[str, str]] = ()
     members: Sequence[ShownNode] = ()
+    #: The members that get no shards.
+    shardless: Sequence[int] = ()
+    #: The nodes that hold each set. A set that is not listed is on every node.
+    copies: Sequence[tuple[int, Sequence[int]]] = ()
 
 
-def check_setting(name: str, value: str) -> None:
-    """Raise the error that a session would get for setting `name` to `value`, if any."""
+def check_setting(name: str, value: str) -> str:
+    """Return `value` in the setting's own unit. Raises the error of an invalid name or value."""
     with answers():
-        _core.check_setting(name, value)
+        return _core.check_setting(name, value)

@@ -3,7 +3,10 @@
 Each request has a number, `event`, which its reply must repeat.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+
+import cbor2
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +25,21 @@ class SchemaWanted:
     change: bytes
 
 
-SessionEvent = PlanWanted | SchemaWanted
+@dataclass(frozen=True, slots=True)
+class CallWanted:
+    """A call of a cluster function (`rust_core/sql/src/system/live/calls.rs`).
+
+    `arguments` has those that are not NULL, as text. The core has checked the role's rights.
+    """
+
+    event: int
+    function: str
+    role: str
+    database: str
+    arguments: Mapping[str, str]
+
+
+SessionEvent = PlanWanted | SchemaWanted | CallWanted
 
 
 def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
@@ -32,4 +49,7 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
             return PlanWanted(event, body)
         case "schema":
             return SchemaWanted(event, body)
+        case "call":
+            function, role, database, arguments = cbor2.loads(body)
+            return CallWanted(event, function, role, database, dict(arguments))
     raise AssertionError(f"a session request of kind {kind}")

@@ -1,4 +1,4 @@
-"""The demo from beginning to end: start, load, show the shards, ask, trouble, verdict."""
+"""The demo from beginning to end: start, load, show the shards, ask, trouble, grow, verdict."""
 
 import shutil
 import tempfile
@@ -20,6 +20,7 @@ from phantomdb.demo.orders import run as orders
 from phantomdb.demo.output import Output
 from phantomdb.demo.questions import QUESTIONS
 from phantomdb.demo.sessions import DATABASE, connect, explain
+from phantomdb.demo.trouble import growth
 
 #: Rows of an answer that are shown; all are compared.
 SHOWN_ROWS = 6
@@ -37,6 +38,7 @@ class Plan:
     keep: bool
     directory: Path | None
     rows_max: int | None
+    adds_node: bool = False
 
     def __post_init__(self) -> None:
         assert self.nodes > 1 or not self.has_trouble, "one node has nobody to take over"
@@ -114,9 +116,14 @@ class Demo:
         self._ask(cluster, oracle)
         output.heading("Redis protocol: a cache that is never stale")
         cache.show(cluster, checks)
+        writes = None
         if plan.has_trouble:
             output.heading("Trouble: kill -9 of a leader, during transfers across shards")
-            trouble.kill_leader(cluster, output, checks, self._clock)
+            writes = trouble.kill_leader(cluster, output, checks, self._clock)
+        if plan.adds_node:
+            output.heading("Growth: a node joins, and shards move to it during transfers")
+            growth.add_node(cluster, checks, self._clock, writes)
+        if plan.has_trouble or plan.adds_node:
             wanted = [oracle.count(table) for table in flights.TABLES]
             name = "every node still counts all rows"
             compare_counts(name, cluster.nodes, wanted, checks)

@@ -47,7 +47,7 @@ def show(cluster: Cluster, checks: Checks, clock: Clock) -> None:
         indexes[leader].append(str(index))
         rows[leader] += rows_of_shard.get(shard, 0)
     output.say("")
-    output.say("Every node has a replica of every shard. The leaders of the flights' shards:")
+    output.say("The leaders of the flights' shards:")
     output.table(
         ("leader", "flights", "shards"),
         [(name, rows[name], " ".join(indexes[name])) for name in names],

@@ -52,10 +52,10 @@ from phantomdb.node.listeners.listening import Listeners
 from phantomdb.node.logs.clocks import ClockLog
 from phantomdb.node.logs.disks import DiskLog
 from phantomdb.node.logs.statements import log_left_out, log_slow
+from phantomdb.node.sharding import ShardServices
 from phantomdb.node.stopping import Stopping
 from phantomdb.serve.admin.dispatch import AdminApi
 from phantomdb.session.decisions import Decisions
-from phantomdb.sharding.groups import ShardGroups
 from phantomdb.transactions.service import TransactionService
 
 logger = logging.getLogger(__name__)
@@ -109,12 +109,12 @@ class Events:
         disk_log: DiskLog,
         roster: Roster,
         event_history: EventHistory,
-        shard_groups: ShardGroups,
+        shards: ShardServices,
         transactions: TransactionService,
         on_resp: Callable[[RespEvent], None],
     ) -> None:
         self._on_resp = on_resp
-        self._shard_groups = shard_groups
+        self._shards = shards
         self._transactions = transactions
         self._snapshots = snapshots
         self._roster = roster
@@ -141,6 +141,7 @@ class Events:
             case LinkUp():
                 self._links.came(event)
                 self._roster.linked(event.peer)
+                self._shards.on_group_changed()
             case LinkDown():
                 self._links.went(event)
             case ElectionDue(groups):
@@ -154,13 +155,18 @@ class Events:
             case ClockChanged():
                 self._clock_log.changed(event)
             case ShardsAllocated():
-                self._shard_groups.on_allocated()
+                self._shards.on_rows_applied()
             case TablesLeft():
                 self._orphaned_schemas.has_more()
             case SlowStatement():
                 log_slow(event)
             case SlowStatementsLeftOut(count):
                 log_left_out(count)
+            case _:
+                self._on_raft_event(event)
+
+    def _on_raft_event(self, event: Event) -> None:
+        match event:
             case SupportWithdrawn(peer):
                 logger.info(
                     "support_withdrawn from node %d: it has stopped renewing its lease", peer
@@ -174,6 +180,7 @@ class Events:
                 )
             case BecameLeader(group, term):
                 logger.info("became_leader %s", [group, term])
+                self._shards.on_group_changed()
                 if group == SYSTEM_GROUP:
                     self._event_history.look()
             case LostLeadership(group, term, why):
@@ -183,5 +190,6 @@ class Events:
                 self._snapshots.look()
             case MembersChanged(group, members):
                 logger.info("members_changed %s", [group, members.voters, members.learners])
+                self._shards.on_group_changed()
             case _:
                 self._listeners.take(event)

@@ -14,7 +14,7 @@ from phantomdb.cluster.availability.roster import AWAY, Roster, Seen
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.membership import Member, Membership
 from phantomdb.cluster.nodes import NodeState
-from phantomdb.cluster.reports import Reports
+from phantomdb.cluster.rebalancing.survey import Survey
 from phantomdb.core import GroupStatus, Node
 from phantomdb.core.profile import SERVER_VERSION, Other, Profile, ShownNode
 from phantomdb.serve.health import (
@@ -82,7 +82,7 @@ class NodeHealth:
         self,
         node: Node,
         membership: Membership,
-        reports: Reports,
+        survey: Survey,
         disks: Disks,
         *,
         roster: Roster,
@@ -91,7 +91,7 @@ class NodeHealth:
     ) -> None:
         self._node = node
         self._membership = membership
-        self._reports = reports
+        self._survey = survey
         self._disks = disks
         self._roster = roster
         self._configured = configured
@@ -107,7 +107,10 @@ class NodeHealth:
         """Return the data that the reactor needs from Python to answer health checks."""
         own, known = self._roster.own, self._configured.known
         assert own.report is not None, "a node has its own"
-        others = [self._other(it) for it in self._roster.members() if it.node != own.node]
+        copies = self._survey.uneven_copies()
+        # Positions are sums over a node's groups, so they compare only if all have the same.
+        base = own.report.position if copies else None
+        others = [self._other(it, base) for it in self._roster.members() if it.node != own.node]
         if phase == "serving" and self._started is None:
             self._started = self._node.now()
         more: dict[str, object] = {
@@ -125,8 +128,11 @@ class NodeHealth:
         tags, settings = [*own.report.tags.items()], [*known.parameters.items()]
         described = _described(own.name, self._scope, more)
         members = [self._shown(seen) for seen in self._roster.members()]
+        live = self._membership.nodes.live.values()
+        shardless = [entry.id for entry in live if entry.state != NodeState.UP]
+        why = _waiting_for(self.missing)
         return Profile(
-            phase, _waiting_for(self.missing), described, tags, own.lag, others, settings, members
+            phase, why, described, tags, own.lag, others, settings, members, shardless, copies
         )
 
     def _shown(self, seen: Seen) -> ShownNode:
@@ -139,14 +145,17 @@ class NodeHealth:
         linked = seen.report.linked if seen.report and is_active else []
         return ShownNode(seen.node, seen.name, host, port, is_active, linked)
 
-    def _other(self, seen: Seen) -> Other:
+    def _other(self, seen: Seen, base: int | None) -> Other:
+        position = seen.report.position if seen.report else None
+        if base is not None:
+            position = max(0, base - seen.lag.size_bytes) if seen.lag else None
         address = self._membership.peer_address(seen.node)
         return Other(
             seen.node,
             seen.name,
             host=address.host if address else "",
             is_linked=seen.state not in AWAY,
-            position=seen.report.position if seen.report else None,
+            position=position,
             lag_us=seen.lag.ms * 1_000 if seen.lag else None,
         )
 
@@ -161,7 +170,7 @@ class NodeHealth:
         members, system = self._membership.members, self._node.find_group(SYSTEM_GROUP)
         return ClusterHealth(
             tuple(self._member(members[it.node], it, system) for it in self._roster.members()),
-            tuple(self._group(group, members) for group in self._node.status()),
+            self._groups(),
             self._scope,
             self._membership.own.name,
             self._network(),
@@ -201,15 +210,20 @@ class NodeHealth:
         told = self._disks.of(node)
         return SqlMemory(told.sql_held, told.sql_limit) if told.sql_limit else None
 
-    def _group(self, group: GroupStatus, members: Mapping[int, Member]) -> GroupHealth:
-        leader = members.get(group.leader)
-        commit, applied = self._reports.replicas(group)
-        replicas = tuple(
-            ReplicaHealth(members[node].name, index, max(0, commit - index))
-            for node, index in applied.items()
-            if node in members
-        )
-        return GroupHealth(group.id, leader.name if leader else None, group.term, replicas)
+    def _groups(self) -> tuple[GroupHealth, ...]:
+        """Return all groups of the cluster, with or without a local replica."""
+        names = {number: member.name for number, member in self._membership.members.items()}
+        local = {group.id for group in self._node.status()}
+        leaders, groups = self._survey.leaders(), []
+        for number in sorted(local | self._survey.store.placements.keys()):
+            term, commit, applied = self._survey.reports.replicas(number)
+            replicas = tuple(
+                ReplicaHealth(names[node], index, max(0, commit - index))
+                for node, index in applied.items()
+                if node in names
+            )
+            groups.append(GroupHealth(number, names.get(leaders.get(number, 0)), term, replicas))
+        return tuple(groups)
 
 
 def _waiting_for(missing: Mapping[str, str]) -> str:

@@ -149,7 +149,9 @@ class Launcher:
         self._health = parts.health
         self._certificates.check_member(parts.membership.own.name)
         parts.membership.check_not_removed()
-        admin.services = Services(node, parts.configured, parts.switcher, self, world.random)
+        admin.services = Services(
+            node, parts.configured, parts.switcher, self, world.random, parts.shards.operations
+        )
         reactor.on_event = parts.events(listener_events, nursery).take
         for event in self._backlog:
             reactor.on_event(event)

@@ -8,7 +8,6 @@ import trio
 
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
-from phantomdb.cluster.availability.candidates import as_leader
 from phantomdb.cluster.availability.configuration import Configured
 from phantomdb.cluster.availability.event_history import EventHistory
 from phantomdb.cluster.availability.roster import Roster
@@ -20,6 +19,8 @@ from phantomdb.cluster.formation import Self
 from phantomdb.cluster.links import Links, Where
 from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
+from phantomdb.cluster.rebalancing.functions import ClusterFunctions
+from phantomdb.cluster.rebalancing.survey import Survey
 from phantomdb.cluster.reports import Reports
 from phantomdb.consensus.elections import ElectionController
 from phantomdb.consensus.snapshots import Snapshots
@@ -29,20 +30,15 @@ from phantomdb.node.events import Events, ListenerEvents
 from phantomdb.node.health import NodeHealth
 from phantomdb.node.housekeeping import Housekeeper
 from phantomdb.node.logs.disks import DiskLog
+from phantomdb.node.sharding import ShardServices
 from phantomdb.node.stopping import Stopping
 from phantomdb.session.decisions import Decisions
-from phantomdb.sharding import leaders
-from phantomdb.sharding.groups import ShardGroups
-from phantomdb.sharding.leaders import Candidate, LeaderBalancer
 from phantomdb.transactions.service import TransactionService
 from phantomdb.wire.cache import CACHE
 from phantomdb.wire.messages import NodeReport
 
 if TYPE_CHECKING:
     from phantomdb.caching.service import CacheService
-
-#: Between two looks whether every group has a leader, in seconds.
-LEADERS_LOOK_S = 0.02
 
 
 class Parts:
@@ -62,6 +58,7 @@ class Parts:
     ) -> None:
         software = version("phantomdb")
         self.node = node
+        self._reactor = reactor
         self._labels = None if settings.labels is None else dict(settings.labels)
         self.membership = Membership(node, own)
         where = Where(own.peer, self.membership.peer_address, settings.join)
@@ -98,7 +95,10 @@ class Parts:
         self.configured = Configured(node)
         self.switcher = Switcher(node, roster, self.configured)
         self.event_history = EventHistory(node, roster)
-        self._shard_groups = ShardGroups(node, self._candidates)
+        survey = Survey(
+            node, self.membership, self._reports, roster, self.configured, links=self.links
+        )
+        self.shards = ShardServices(survey, roster, self._publish)
         stopping.transfer_targets = self._transfer_targets
         self._elections = ElectionController(
             world,
@@ -111,7 +111,7 @@ class Parts:
         self.health = NodeHealth(
             node,
             self.membership,
-            self._reports,
+            survey,
             disks,
             roster=roster,
             configured=self.configured,
@@ -139,10 +139,11 @@ class Parts:
         )
         if self._cache is not None:
             control.on_cache_message = self._cache.peers.on_message
+        functions = ClusterFunctions(self.shards.operations, self._publish)
         return Events(
             listeners,
             self.links,
-            Decisions(self.node, nursery, self._shard_groups.place),
+            Decisions(self.node, nursery, self.shards.groups.place, functions.answer),
             self._elections,
             control,
             snapshots=self._snapshots,
@@ -151,7 +152,7 @@ class Parts:
             disk_log=self._disk_log,
             roster=self.roster,
             event_history=self.event_history,
-            shard_groups=self._shard_groups,
+            shards=self.shards,
             transactions=self._transactions,
             on_resp=self._cache.take if self._cache else lambda _event: None,
         )
@@ -162,44 +163,30 @@ class Parts:
         nursery.start_soon(self._snapshots.run)
         nursery.start_soon(self._transactions.run)
         nursery.start_soon(self.links.run)
+        nursery.start_soon(self._reports.run, lambda: self.links.connected)
+        self.shards.start_replicas(nursery)
         house = Housekeeper(self.membership, self._orphaned_schemas)
         arrival = Arrival(self.node, self.membership, self.roster, self.health)
         await arrival.run(nursery, house, self._labels)
-        await nursery.start(self._follow_shards, house)
-        while not all(group.leader for group in self.node.status()):
-            await trio.sleep(LEADERS_LOOK_S)
         nursery.start_soon(house.run)
         nursery.start_soon(house.clear)
         nursery.start_soon(self._disk_log.run)
-        nursery.start_soon(self._reports.run, lambda: self.links.connected)
         nursery.start_soon(self.switcher.run)
         reading = "read the cluster's configuration"
         await house.see_to(reading, self.configured.follow)
+        await self.shards.start(nursery, house)
         nursery.start_soon(house.keep, reading, self.configured.follow)
         nursery.start_soon(house.keep, "switch over", self.switcher.look)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
-        balancer = LeaderBalancer(
-            self.node, self._candidates, lambda: self.configured.known.is_paused
-        )
-        nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
         if self._cache is not None:
             await nursery.start(self._cache.run)
 
-    async def _follow_shards(self, house: Housekeeper, task_status: trio.TaskStatus[None]) -> None:
-        """Add shard groups as they are allocated. Has started once the existing ones are added."""
-        add = partial(house.see_to, "add shard groups", self._shard_groups.add_missing)
-        await add()
-        task_status.started()
-        while True:
-            await self._shard_groups.wait_for_allocation()
-            await add()
+    def _publish(self) -> None:
+        """Give the core this node's description now, without waiting for the next report."""
+        report = self.roster.own.report
+        assert report is not None, "a node has its own"
+        self._reactor.describe(self.health.profile(report.phase))
 
     def _transfer_targets(self, groups: list[int]) -> dict[int, int]:
-        """Send the shard groups of a stopping node where they belong, so that they move once."""
-        moves = leaders.plan(groups, self.node.id, self._candidates(), primary=0)
-        preferred = {group: target for target, moved in moves.items() for group in moved}
+        preferred = self.shards.transfer_targets(groups)
         return dict.fromkeys(groups, self.switcher.transfer_target()) | preferred
-
-    def _candidates(self) -> list[Candidate]:
-        most = self.configured.known.lag_bytes_max
-        return [as_leader(member, most) for member in self.roster.members()]

@@ -16,7 +16,7 @@ from phantomdb.catalog import changes
 from phantomdb.catalog.distribution.tables import Distribute, ShardRequest
 from phantomdb.core import Node
 from phantomdb.core.events import SessionWants
-from phantomdb.core.session_events import PlanWanted, SchemaWanted
+from phantomdb.core.session_events import CallWanted, PlanWanted, SchemaWanted
 from phantomdb.planning import messages, route
 from phantomdb.planning.plan import Query
 from phantomdb.session.numbers import ObjectNumbers
@@ -41,9 +41,14 @@ class Decisions:
     """Decides for all sessions of a node."""
 
     def __init__(
-        self, node: Node, nursery: trio.Nursery, place: Callable[[ShardRequest], Awaitable[int]]
+        self,
+        node: Node,
+        nursery: trio.Nursery,
+        place: Callable[[ShardRequest], Awaitable[tuple[int, int]]],
+        call: Callable[[int, CallWanted], Awaitable[None]],
     ) -> None:
-        """`nursery` has the schema changes that are being decided; `place` finds shards."""
+        """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions."""
+        self._call = call
         self._node = node
         self._place = place
         self._nursery = nursery
@@ -56,6 +61,8 @@ class Decisions:
                 self._plan(event.session, number, query)
             case SchemaWanted(number, change):
                 self._nursery.start_soon(self._change, event.session, number, change)
+            case CallWanted() as call:
+                self._nursery.start_soon(self._call, event.session, call)
 
     def _plan(self, session: int, event: int, encoded: bytes) -> None:
         query = Query.decode(encoded)
@@ -72,7 +79,9 @@ class Decisions:
         try:
             change = changes.decode(encoded)
             if isinstance(change, Distribute) and isinstance(change.target, ShardRequest):
-                change = replace(change, first_set=await self._place(change.target))
+                first_set, copies = await self._place(change.target)
+                target = replace(change.target, copies=copies)
+                change = replace(change, target=target, first_set=first_set)
             wanted = change.numbers_wanted
             decision = change.decide(await self._numbers.take(wanted) if wanted else ())
             objects = {

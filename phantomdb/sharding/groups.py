@@ -1,107 +1,142 @@
-"""Allocates the Raft groups of shards, and adds them on this node.
+"""Allocates the Raft groups of shards, and founds those that belong on this node.
 
-Allocated ranges of sets are rows of the system group, contiguous from `FIRST_SHARD_SET`. A new row
-is keyed by its first set and written on condition that it is absent, so two nodes never allocate
-overlapping ranges. Every node follows the rows and adds its replicas in ascending order.
+A new range of sets is written with its placements, on condition that it is absent, so two nodes
+never allocate overlapping ranges. Each node follows the rows, and creates the groups that name it
+as a founder.
 """
 
-from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
+from typing import Protocol
 
 import cbor2
 import trio
 
-from phantomdb.base.errors import Conflict, NoLeader, UnknownOutcome
+from phantomdb.base.errors import Conflict, NoLeader, Refused, UnknownOutcome
 from phantomdb.catalog.distribution.tables import ShardRequest
-from phantomdb.catalog.keys import FIRST_SHARD_SET, SHARD_RANGES, SYSTEM_GROUP
+from phantomdb.catalog.keys import SHARD_RANGES, SYSTEM_GROUP
 from phantomdb.core import Node
-from phantomdb.core.rows import RowSpan, RowWrite
-from phantomdb.sharding import colocation
-from phantomdb.sharding.leaders import Candidate, preferred_leader
+from phantomdb.core.rows import RowWrite
+from phantomdb.sharding import colocation, planner
+from phantomdb.sharding.leaders import preferred_leader
+from phantomdb.sharding.placement import COPIES, Condition, Hosts, Placement
+from phantomdb.sharding.store import PlacementStore
 
-#: How often an allocation is tried while other nodes allocate first.
+#: How often an allocation is tried while other nodes write first.
 ALLOCATE_TRIES = 20
 #: The interval between campaigns in a new group. Peers drop its messages until they have added it.
 CAMPAIGN_AGAIN_S = 0.02
-#: How long the preferred node keeps campaigning. After that, election timers take over.
+#: How long the preferred leader keeps campaigning. After that, election timers take over.
 CAMPAIGN_S = 1.0
 #: How long a statement waits for the leaders of its shards, and the interval between checks.
 LEADERS_WAIT_S = 10.0
 LEADERS_CHECK_S = 0.01
 
 
+class Surroundings(Protocol):
+    """What founding needs to know about the cluster."""
+
+    def hosts(self) -> Hosts:
+        """Return all nodes that are members or hold a copy."""
+        ...
+
+    def can_move_copies(self) -> bool:
+        """Whether every member's release can hold only some of the groups."""
+        ...
+
+    def leaders(self) -> dict[int, int]:
+        """Return the leader of each group that has a known one."""
+        ...
+
+
 class ShardGroups:
-    """The shard groups of the cluster, as one node allocates and follows them."""
+    """The shard groups of the cluster, as one node allocates and founds them."""
 
-    def __init__(self, node: Node, members: Callable[[], Sequence[Candidate]]) -> None:
-        """`members` returns the current state of all members."""
+    def __init__(self, node: Node, store: PlacementStore, cluster: Surroundings) -> None:
         self._node = node
-        self._members = members
-        self._allocated = trio.Event()
+        self._store = store
+        self._cluster = cluster
+        #: The groups that this process need not found any more.
+        self._considered: set[int] = set()
 
-    async def place(self, request: ShardRequest) -> int:
-        """Return the first set of a table's shards, once their groups have leaders.
+    async def place(self, request: ShardRequest) -> tuple[int, int]:
+        """Return the first set of a table's shards and their copies, once they have leaders.
 
-        Raises `TooManyShards`, `NoLeader` or `Conflict`. Sets that were allocated before an error
-        or a cancellation remain for later tables.
+        Raises `TooManyShards` or `Refused`. Sets that were allocated before an error or a
+        cancellation remain for later tables.
         """
-        sets = colocation.choose(request)
-        groups = {number + 1 for number in sets}
-        if self._leaderless(groups):
-            await self._allocate(sets.stop)
-        with trio.move_on_after(LEADERS_WAIT_S):
-            while self._leaderless(groups):
-                await trio.sleep(LEADERS_CHECK_S)
-            return sets.start
-        raise NoLeader(f"the table's shards have no leaders after {LEADERS_WAIT_S:g} s")
+        sets = await self._allocate(request)
+        if not await self.wait_for_leaders(range(sets.start + 1, sets.stop + 1), LEADERS_WAIT_S):
+            raise NoLeader(f"the table's shards have no leaders after {LEADERS_WAIT_S:g} s")
+        return sets.start, self._store.placements[sets.start + 1].copies
 
-    async def _allocate(self, end: int) -> None:
-        """Make sure that all sets below `end` are allocated."""
+    async def wait_for_leaders(self, groups: range, limit_s: float) -> bool:
+        """Return whether all of `groups` have leaders within the limit."""
+        with trio.move_on_after(limit_s):
+            while set(groups) - self._cluster.leaders().keys():
+                await trio.sleep(LEADERS_CHECK_S)
+            return True
+        return False
+
+    async def _allocate(self, request: ShardRequest) -> range:
+        store = self._store
         for _ in range(ALLOCATE_TRIES):
-            first = await self._allocated_end()
-            if first >= end:
-                return
-            row = RowWrite(SHARD_RANGES, [first], cbor2.dumps([first, end - first]), seen=0)
+            await store.refresh()
+            hosts = self._cluster.hosts()
+            shards = [it for it in store.placements.values() if it.is_shard]
+            unfit = {it.group - 1 for it in shards if not _fits(it, request.copies, hosts)}
+            sets = colocation.choose(request, unfit)
+            if sets.stop <= store.end:
+                return sets
+            placed = self._founded(range(store.end + 1, sets.stop + 1), request.copies, hosts)
+            # A node that gets no share now is given one once it is up again.
+            absent = {host.id for host in hosts.values() if not host.is_up}
+            state = store.state
+            if state.balanced is not None:
+                state = replace(state, balanced=state.balanced - absent)
+            value = cbor2.dumps([store.end, sets.stop - store.end])
+            rows = [
+                RowWrite(SHARD_RANGES, [store.end], value, seen=0),
+                *store.writes(state, placed),
+            ]
             # The next read tells whether a write with an unknown outcome has happened.
             with suppress(Conflict, UnknownOutcome):
-                await self._node.write_rows(SYSTEM_GROUP, [row])
-                return
+                await self._node.write_rows(SYSTEM_GROUP, rows)
         raise Conflict("too many nodes allocate shards at once")
 
-    async def _allocated_end(self) -> int:
-        """Return the first set that is not allocated."""
-        [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(SHARD_RANGES)])
-        return sum(cbor2.loads(rows[-1].value)[:2]) if rows else FIRST_SHARD_SET
+    def _founded(self, groups: range, copies: int, hosts: Hosts) -> list[Placement]:
+        if not self._cluster.can_move_copies():
+            if copies != COPIES:
+                message = "phantom.shard_copies needs a newer release on some member"
+                raise Refused(message, hint="Upgrade and start all nodes first.")
+            return [Placement.founded(it, self._node.founders, groups.start) for it in groups]
+        placed = planner.found(groups, copies, hosts, list(self._store.placements.values()))
+        if not placed:
+            raise Refused("no node can take new shards", hint="See `phantomdb node list`.")
+        return placed
 
-    def on_allocated(self) -> None:
-        """Note that this node has applied a new range."""
-        self._allocated.set()
+    async def found_missing(self) -> None:
+        """Create the groups that name this node as a founder, and campaign in those it should lead.
 
-    async def wait_for_allocation(self) -> None:
-        """Return once a range has been applied since the last return."""
-        await self._allocated.wait()
-        self._allocated = trio.Event()
-
-    async def add_missing(self) -> None:
-        """Add the allocated groups that this node lacks, and campaign in those it should lead.
-
-        Raises `NoLeader` if the system group cannot be read.
+        The core never creates a replica twice, so a group that has moved away stays away.
         """
-        node = self._node
-        last_group = await self._allocated_end()
-        missing = range(len(node.status()) + 1, last_group + 1)
-        if not missing:
-            return
-        for group in missing:
-            node.add_group(group)
-        await node.look()
-        members = self._members()
-        own = {group for group in missing if preferred_leader(group, members) == node.id}
+        node, own = self._node, set()
+        eligible = {host.id for host in self._cluster.hosts().values() if host.can_lead}
+        for placement in list(self._store.placements.values()):
+            group = placement.group
+            if placement.is_shard and group not in self._considered:
+                is_founder = node.id in placement.founders and node.id in placement.nodes
+                is_new = is_founder and await node.found_group(group, placement.founders)
+                if is_new and preferred_leader(placement, eligible) == node.id:
+                    own.add(group)
+                self._considered.add(group)
         with trio.move_on_after(CAMPAIGN_S):
-            while waiting := self._leaderless(own):
+            while waiting := sorted(own - self._cluster.leaders().keys()):
                 node.campaign(waiting)
                 await trio.sleep(CAMPAIGN_AGAIN_S)
 
-    def _leaderless(self, groups: set[int]) -> list[int]:
-        """Return those of `groups` that have no known leader, or no replica here yet."""
-        return sorted(groups - {group.id for group in self._node.status() if group.leader})
+
+def _fits(placement: Placement, copies: int, hosts: Hosts) -> bool:
+    """Whether a group can take a new table. One whose voters were removed is dead for good."""
+    kept = [node for node in placement.voters if hosts[node].condition is not Condition.REMOVED]
+    return placement.copies == copies and 2 * len(kept) > len(placement.voters)

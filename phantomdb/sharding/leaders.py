@@ -1,14 +1,14 @@
 """Spreads the leaders of shard groups over the members, and keeps group 2 with the primary.
 
-A group's preferred leader is the first eligible member in the order in which members campaign. So
-an election already gives the right leader, and only the groups of a member that fails or returns
-ever move. Each node transfers the groups that it leads; there is no coordinator.
+A group's preferred leader is the one in its placement. If that member is not eligible, it is the
+first eligible voter in the order in which voters campaign. So only the groups of a member that
+fails or returns ever move. Each node transfers the groups that it leads; there is no coordinator.
 
 A transfer pauses a group's writes, and fails its open transactions with 40001. So a move must have
 been due for a while, and repeated moves to one member wait longer each time.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
 
@@ -17,6 +17,8 @@ import trio
 from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.consensus.elections import succession
 from phantomdb.core import Node
+from phantomdb.sharding.placement import Placement
+from phantomdb.sharding.store import PlacementStore
 
 #: How long a move must have been due. The wait doubles with each move to the same member.
 SETTLE_S = 2.0
@@ -36,22 +38,30 @@ class Candidate:
     has_caught_up: bool
 
 
-def preferred_leader(group: int, members: Sequence[Candidate]) -> int | None:
-    """Return the member that should lead a shard group, or `None` if none is eligible."""
-    eligible = {member.node for member in members if member.is_eligible}
-    order = succession(group, [member.node for member in members])
+def preferred_leader(placement: Placement, eligible: Collection[int]) -> int | None:
+    """Return the member that should lead a shard group, or `None` if no voter is eligible."""
+    if placement.leader in eligible:
+        return placement.leader
+    order = succession(placement.group, placement.voters)
     return next((node for node in order if node in eligible), None)
 
 
 def plan(
-    led: Sequence[int], node: int, members: Sequence[Candidate], primary: int
+    led: Sequence[int],
+    node: int,
+    members: Sequence[Candidate],
+    primary: int,
+    placements: Mapping[int, Placement],
 ) -> dict[int, list[int]]:
     """Return the groups that `node` should give up, by the members that should get them."""
+    eligible = {it.node for it in members if it.is_eligible}
     ready = {it.node for it in members if it.is_eligible and it.has_caught_up} - {node}
     moves: dict[int, list[int]] = {}
     for group in led:
-        target = primary if group <= ROWS_GROUP else preferred_leader(group, members)
-        if group != SYSTEM_GROUP and target in ready:
+        target = primary if group == ROWS_GROUP else None
+        if group > ROWS_GROUP and group in placements:
+            target = preferred_leader(placements[group], eligible)
+        if target is not None and target in ready:
             moves.setdefault(target, []).append(group)
     return moves
 
@@ -85,22 +95,26 @@ class LeaderBalancer:
     def __init__(
         self,
         node: Node,
+        store: PlacementStore,
         members: Callable[[], Sequence[Candidate]],
         is_paused: Callable[[], bool],
     ) -> None:
         """Nothing moves while `is_paused` reports maintenance mode."""
         self._node = node
+        self._store = store
         self._members = members
         self._is_paused = is_paused
         self._backoff = Backoff()
 
     async def step(self) -> None:
         """Start the transfers that are due. One that fails is due again later."""
-        node = self._node
+        node, placements = self._node, self._store.placements
+        job = self._store.state.running
         # Without shards a move gains nothing, and would fail open transactions.
-        has_shards = len(node.status()) > ROWS_GROUP
-        led = node.led() if has_shards and not self._is_paused() else []
-        moves = plan(led, node.id, self._members(), node.group(SYSTEM_GROUP).leader)
+        led = node.led() if len(placements) > 1 and not self._is_paused() else []
+        if job:
+            led = [group for group in led if group not in job.previous]
+        moves = plan(led, node.id, self._members(), node.group(SYSTEM_GROUP).leader, placements)
         if moves and node.stats()["open_intents"]:
             moves = {}  # A large transaction is open, and would have to start over.
         for target in self._backoff.admit(moves, trio.current_time()):

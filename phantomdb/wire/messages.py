@@ -225,9 +225,14 @@ class LedGroup:
 
 @message(tag=8)
 class GroupReport(Message):
-    """A leader's groups, each as [group, term, commit, [[node, applied]..]]."""
+    """A leader's groups, each as [group, term, commit, [[node, applied]..]].
+
+    `details` is CBOR with [members, caught-up nodes, position, snapshot bytes sent] for each of
+    them. Older releases send none.
+    """
 
     groups: list[Any]
+    details: bytes = b""
 
     @staticmethod
     def of(groups: Sequence[LedGroup]) -> "GroupReport":

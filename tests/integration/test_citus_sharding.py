@@ -1,7 +1,7 @@
-"""Acceptance: distributed and reference tables through Citus's functions, on three nodes.
+"""Acceptance: distributed and reference tables through Citus's functions, on four nodes.
 
-The names of classes and functions are fixed, for people select them. Tests that need vectors or
-moves of shards are absent. Times are recorded as properties of their
+The names of classes and functions are fixed, for people select them. Tests that need vectors
+are absent. Times are recorded as properties of their
 tests, and never asserted.
 """
 
@@ -13,11 +13,12 @@ from contextlib import ExitStack, closing
 
 import pytest
 from kit.bank import Books, Tellers, audit, open_bank, wait_resolved
-from kit.cluster import running_cluster, wait_until
+from kit.cluster import running_cluster, session, wait_until
 from kit.databases import Database, fresh_database
 from kit.gauges import metric
 from kit.plans import placements, strategies
-from kit.spread import rows_by_shard, shard_of, wait_spread
+from kit.rebalancing import copies, wait_moved
+from kit.spread import rows_by_shard, shard_of, start_shard_groups, wait_spread
 from psycopg import errors
 
 SCHEMA = """
@@ -46,10 +47,12 @@ ALL = "SELECT namespace, id, kind, amount FROM entries"
 MOVE = "UPDATE entries SET amount = amount + %s WHERE namespace = %s AND id = %s"
 
 
-@pytest.fixture
-def shared_cluster(sharding_cluster):
-    """Make `steady_cluster` the cluster that has shards."""
-    return sharding_cluster
+@pytest.fixture(scope="module")
+def shared_cluster(tmp_path_factory):
+    """Make `steady_cluster` one in which no node holds all shards."""
+    with running_cluster(tmp_path_factory.mktemp("four-sharded"), nodes=4) as cluster:
+        start_shard_groups(cluster, 32)
+        yield cluster
 
 
 @pytest.fixture
@@ -119,7 +122,7 @@ class TestCitusClusterSetup:
             wait_until(
                 node,
                 "all nodes reach each other",
-                lambda db=db: db.execute(health).fetchall() == [(True,)] * 9,
+                lambda db=db: db.execute(health).fetchall() == [(True,)] * 16,
             )
 
     def test_distributed_tables_exist(self, sessions):
@@ -139,8 +142,8 @@ class TestCitusClusterSetup:
         listed = """SELECT table_name::text, shard_count FROM citus_tables
                     WHERE citus_table_type = 'reference'"""
         assert rows(db, listed) == [("kinds", 1)]
-        copies = "SELECT nodename, nodeport FROM citus_shards WHERE table_name = 'kinds'::regclass"
-        assert rows(db, copies) == addresses(steady_cluster)
+        held = "SELECT nodename, nodeport FROM citus_shards WHERE table_name = 'kinds'::regclass"
+        assert rows(db, held) == addresses(steady_cluster)
 
 
 class TestShardDistribution:
@@ -150,16 +153,20 @@ class TestShardDistribution:
         counts = "SELECT logicalrelid::text, count(*) FROM pg_dist_shard GROUP BY 1"
         assert dict(rows(db, counts)) == {"entries": 32, "tenants": 32, "small": 8, "kinds": 1}
         replicas = "SELECT count(*), count(DISTINCT nodeport) FROM citus_shards GROUP BY shardid"
-        assert rows(db, replicas) == [(3, 3)] * 73
+        assert rows(db, replicas) == [(3, 3)] * 72 + [(4, 4)]
 
-    def test_data_distribution_by_namespace(self, db):
+    def test_data_distribution_by_namespace(self, steady_cluster, db):
         sizes = """SELECT DISTINCT shardid, shard_size FROM citus_shards
                    WHERE table_name = 'entries'::regclass"""
         named = set()
         for namespace in ("north", "south", "east"):
             fill_namespace(db, namespace, 200)
             named.add(shard_of(db, "entries", namespace))
-            assert {shard for shard, size in rows(db, sizes) if size > 10_000} == named
+            wait_until(
+                steady_cluster.nodes[0],
+                "the named shards have grown",
+                lambda: {shard for shard, size in rows(db, sizes) if size > 10_000} == named,
+            )
             mine = "SELECT count(*) FROM entries WHERE namespace = %s"
             assert rows(db, mine, namespace) == [(200,)]
         assert len(named) > 1
@@ -180,7 +187,7 @@ class TestShardDistribution:
 
 class TestDistributedQueries:
     def test_distributed_insert(self, steady_cluster, sessions):
-        db, other, _ = sessions
+        db, other, *_ = sessions
         before = commits_across_shards(steady_cluster.nodes[0])
         assert insert(db, INSERT, ENTRIES).rowcount == len(ENTRIES)
         assert commits_across_shards(steady_cluster.nodes[0]) == before + 1
@@ -219,7 +226,7 @@ class TestReferenceTablesForce:
         for kind, writer in enumerate(sessions):
             written.append((kind, f"through {kind}"))
             writer.execute("INSERT INTO kinds VALUES (%s, %s)", written[-1])
-            assert [rows(db, "SELECT * FROM kinds") for db in sessions] == [written] * 3
+            assert [rows(db, "SELECT * FROM kinds") for db in sessions] == [written] * 4
         for node, db in zip(steady_cluster.nodes, sessions, strict=True):
             db.execute("SET phantom.follower_reads = nearest")
             wait_until(
@@ -253,22 +260,65 @@ class TestShardRebalancing:
         assert listed == placed
         assert len(listed) == 65
         for shard, ports in listed.items():
-            assert sorted(ports) == sorted(node.pg.port for node in steady_cluster.nodes)
+            assert len(set(ports)) == len(ports) >= 3
             assert ports[0] == steady_cluster.node(leaders[shard]).pg.port
 
-    def test_shard_sizes(self, db):
+        shard = shard_of(db, "entries", "north")
+        held = listed[shard]
+        [free] = {node.pg.port for node in steady_cluster.nodes} - set(held)
+        move = "SELECT citus_move_shard_placement(%s, '127.0.0.1', %s, '127.0.0.1', %s)"
+        ports = """SELECT nodeport FROM citus_shards WHERE shardid = %s UNION ALL
+                   SELECT nodeport FROM pg_dist_placement JOIN pg_dist_node USING (groupid)
+                    WHERE shardid = %s"""
+        for source, target in ((held[1], free), (free, held[1])):
+            db.execute(move, (shard, source, target))
+            expected = sorted([(held[0],), (held[2],), (target,)] * 2)
+            assert rows(db, ports, shard, shard) == expected
+
+    def test_shard_sizes(self, steady_cluster, db):
         of_entries = "SELECT shardid FROM pg_dist_shard WHERE logicalrelid = 'entries'::regclass"
         shards = [shard for (shard,) in rows(db, of_entries)]
-        before = 0
-        for names in ("abc", "defgh"):
-            for namespace in names:
-                fill_namespace(db, namespace, 100)
+        totals = [0]
+
+        def has_grown():
             sizes = dict(rows(db, "SELECT shard_id, size FROM citus_shard_sizes()"))
             total = sum(sizes[shard] for shard in shards)
-            assert total > before + 20_000
             [(table_size,)] = rows(db, "SELECT citus_table_size('entries')")
-            assert table_size == pytest.approx(total, rel=0.1)
-            before = total
+            if total > totals[-1] + 20_000 and table_size == pytest.approx(total, rel=0.1):
+                totals.append(total)
+            return totals[-1] == total > 0
+
+        for count, names in enumerate(("abc", "defgh"), start=2):
+            for namespace in names:
+                fill_namespace(db, namespace, 100)
+            wait_until(
+                steady_cluster.nodes[0],
+                "the sizes have grown, and agree",
+                lambda count=count: has_grown() and len(totals) == count,
+            )
+
+    @pytest.mark.slow
+    @pytest.mark.timeout(300)
+    def test_rebalance_is_online(self, tmp_path, record_property):
+        plan = "SELECT shardid, targetport FROM get_rebalance_table_shards_plan('accounts')"
+        books = Books()
+        with running_cluster(tmp_path, nodes=4) as cluster, session(cluster.nodes[0]) as db:
+            open_bank(cluster, shards=32)
+            db.execute("SELECT citus_rebalance_stop()")
+            with Tellers(cluster, books):
+                fifth = cluster.add()
+                wait_until(fifth, "a plan uses the fifth node", lambda: rows(db, plan))
+                assert {port for _, port in rows(db, plan)} == {fifth.pg.port}
+                began = time.monotonic()
+                db.execute("SELECT citus_rebalance_start()")
+                wait_moved(cluster.nodes[0])
+                record_property("rebalance_s", time.monotonic() - began)
+                books.wait_for(10)
+            assert rows(db, "SELECT state FROM citus_rebalance_status()") == [("finished",)]
+            assert rows(db, plan) == []
+            shares = copies(db, "accounts")
+            assert list(shares.values()) == pytest.approx([96 / 5] * 5, rel=0.1)
+            audit(cluster.nodes, books)
 
 
 class TestDistributedTransactions:
@@ -293,7 +343,7 @@ class TestDistributedTransactions:
 
     @pytest.mark.usefixtures("filled")
     def test_distributed_transaction_rollback(self, steady_cluster, sessions):
-        db, other, _ = sessions
+        db, other, *_ = sessions
         fails_on_one_shard = "UPDATE entries SET amount = (namespace <> 'tenant-7')::int - 1"
         with pytest.raises(errors.CheckViolation):
             db.execute(fails_on_one_shard)
@@ -331,10 +381,9 @@ class TestCitusPerformance:
 
 
 def fill_namespace(db, namespace, count):
-    """Insert rows of about 130 bytes, and read them, so that this node's replica has them."""
+    """Insert rows of about 130 bytes."""
     db.execute(
         """INSERT INTO entries SELECT %s, id, 0, 0, md5(id || 'a') || md5(id || 'b') ||
            md5(id || 'c') || md5(id || 'd') FROM generate_series(1, %s) id""",
         (namespace, count),
     )
-    db.execute("SELECT count(*) FROM entries")

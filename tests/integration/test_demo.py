@@ -8,8 +8,16 @@ import pytest
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-def test_the_flights_are_distributed_and_every_sum_survives_a_kill(tmp_path):
-    options = ("--trouble", "kill-leader", "--rows", "300", "--directory", str(tmp_path))
+def test_the_flights_are_distributed_and_every_sum_survives_a_kill_and_a_join(tmp_path):
+    options = (
+        "--trouble",
+        "kill-leader",
+        "--add-node",
+        "--rows",
+        "300",
+        "--directory",
+        str(tmp_path),
+    )
     command = [sys.executable, "-P", "-m", "phantomdb", "demo", *options]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -21,4 +29,5 @@ def test_the_flights_are_distributed_and_every_sum_survives_a_kill(tmp_path):
     assert "Task Count: 32" in done.stdout
     assert "every sum was 100,000" in done.stdout
     assert "no GET after an UPDATE was stale" in done.stdout
-    assert "20 of 20 checks hold" in done.stdout
+    assert "n4 has its share of the shards" in done.stdout
+    assert "23 of 23 checks hold" in done.stdout

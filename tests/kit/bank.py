@@ -98,7 +98,7 @@ class Tellers(Clients):
                 self._books.sums_read += 2
 
 
-def open_bank(cluster: Cluster) -> None:
+def open_bank(cluster: Cluster, *, shards: int = SHARDS) -> None:
     """Create the distributed tables, with leaders on all nodes."""
     with session(cluster.nodes[0]) as db:
         for sql in (
@@ -110,8 +110,8 @@ def open_bank(cluster: Cluster) -> None:
             ),
         ):
             settled(partial(db.execute, sql))
-        distribute(db, "accounts", "id", shards=SHARDS)
-        distribute(db, "transfers", "number", shards=SHARDS)
+        distribute(db, "accounts", "id", shards=shards)
+        distribute(db, "transfers", "number", shards=shards)
     wait_spread(cluster)
 
 

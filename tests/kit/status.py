@@ -1,6 +1,7 @@
 """What a core may say of its groups, for tests of who reads it."""
 
 from phantomdb.core import GroupStatus, MemberStatus
+from phantomdb.core.members import Members
 
 
 def a_group(
@@ -23,4 +24,6 @@ def a_group(
         hash=0,
         too_far_behind=False,
         members=members,
+        membership=Members.founding([1, 2]),
+        committed=Members.founding([1, 2]),
     )

@@ -9,12 +9,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from phantomdb.base.errors import NotSupported
-from phantomdb.catalog.decisions import Decision
+from phantomdb.base.errors import NotSupported, Remark
+from phantomdb.catalog.decisions import WARNING, Decision
 from phantomdb.catalog.descriptors import Descriptor, Reference, Sharding, Table
 
 #: Types whose equal values have equal keys, and so equal hashes: integers; text and varchar.
 _HASH_FAMILIES = (frozenset({20, 21, 23}), frozenset({25, 1043}))
+#: The fewest copies with which a shard survives the loss of a node.
+_COPIES = 3
 _UNDISTRIBUTE = "Call undistribute_table() first, or distribute the table by another column."
 
 
@@ -38,6 +40,7 @@ class ShardRequest:
     type_oid: int
     colocate_with: Literal["default", "none"] | int
     in_use: tuple[Colocation, ...] = ()
+    copies: int = _COPIES
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +79,21 @@ class Distribute:
             objects[table.oid] = replace(
                 table, version=table.version + 1, distribution=distribution
             )
-        return Decision(objects)
+        return Decision(objects, self._warnings())
+
+    def _warnings(self) -> tuple[Remark, ...]:
+        if not isinstance(self.target, ShardRequest) or self.target.copies >= _COPIES:
+            return ()
+        is_single = self.target.copies == 1
+        copies = "only one copy" if is_single else "only two copies"
+        risk = "If its disk fails, their rows are lost." if is_single else ""
+        warning = Remark(
+            WARNING,
+            f'each shard of table "{self.tables[0].table.name}" has {copies}',
+            hint="Set phantom.shard_copies to 3 to survive the loss of a node.",
+            detail=f"While a node is down, its shards are unavailable. {risk}".strip(),
+        )
+        return (warning,)
 
     def _distribution(self, column: int) -> Sharding | Reference | None:
         if not isinstance(self.target, ShardRequest):
@@ -92,9 +109,9 @@ def decode(fields: Sequence[Any], there: Sequence[Table | None]) -> Distribute:
     changed = tuple(Redistributed(it, *own) for it, own in zip(tables, changes, strict=True))
     if isinstance(target, str):
         return Distribute(changed, Reference() if target == "reference" else None)
-    count, type_oid, colocate_with, in_use = target
+    count, type_oid, colocate_with, in_use, copies = target
     colocations = tuple(Colocation(*it) for it in in_use)
-    return Distribute(changed, ShardRequest(count, type_oid, colocate_with, colocations))
+    return Distribute(changed, ShardRequest(count, type_oid, colocate_with, colocations, copies))
 
 
 def old_rows(table: Table, name: str, oid: int) -> Table:

@@ -1,11 +1,25 @@
 """The cluster-wide configuration: one row, which each node reads again when it changes."""
 
 import json
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields
 
+from phantomdb.base.errors import UsageError
 from phantomdb.catalog.keys import CONFIGURATION, SYSTEM_GROUP
 from phantomdb.core import Node
+from phantomdb.core.profile import check_setting
 from phantomdb.core.rows import RowSpan, RowWrite
+
+#: Prefixes of settings that only make sense for one session or transaction.
+_OF_ONE = (
+    "role",
+    "session_authorization",
+    "transaction_",
+    "phantom.idempotency_key",
+    "phantom.session_token",
+)
+#: Limits on the number and length of parameters, since every login applies them all.
+_PARAMETERS_MAX, _PARAMETER_CHARACTERS_MAX = 64, 1_024
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +38,17 @@ class Configuration:
     def write(self, seen: int) -> RowWrite:
         """Return the write that stores this, provided that the row still has version `seen`."""
         return RowWrite(CONFIGURATION, [0], json.dumps(asdict(self)).encode(), seen)
+
+
+def check_parameters(parameters: Mapping[str, str]) -> None:
+    """Raise `PhantomError` unless all sessions can start with these settings."""
+    if len(parameters) > _PARAMETERS_MAX:
+        raise UsageError(f"at most {_PARAMETERS_MAX} parameters are allowed")
+    for name, text in parameters.items():
+        is_plain = (name + text).isprintable() and len(name + text) <= _PARAMETER_CHARACTERS_MAX
+        if name.lower().startswith(_OF_ONE) or not is_plain:
+            raise UsageError(f'parameter "{name}" cannot be set to this value for all sessions')
+        check_setting(name, text)
 
 
 class Configured:

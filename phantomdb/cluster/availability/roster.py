@@ -4,18 +4,21 @@ Each node measures itself and reports to the others, so their values are up to h
 """
 
 from collections import defaultdict
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 import trio
 
+from phantomdb.catalog.keys import ROWS_GROUP
 from phantomdb.cluster.availability.absences import Absences
 from phantomdb.cluster.availability.lag import LagMeter
 from phantomdb.cluster.disks import Disks, is_stalled
 from phantomdb.cluster.links import Links
-from phantomdb.core import Node
+from phantomdb.cluster.reports import Reported
+from phantomdb.core import GroupStatus, Node
 from phantomdb.core.profile import Lag
 from phantomdb.wire import messages
-from phantomdb.wire.messages import GroupReport, NodeReport
+from phantomdb.wire.messages import NodeReport
 
 #: A connected member that has not reported for this long is paused or partitioned.
 SILENT_S = 5.0
@@ -61,8 +64,11 @@ class Roster:
         self._absences = Absences()
         self._told: dict[int, tuple[NodeReport, float]] = {}
         self._meters: defaultdict[int, LagMeter] = defaultdict(LagMeter)
-        #: How many groups there were at the last report, and when that was.
-        self._group_count, self._told_at = 0, 0.0
+        #: The position of each group's leader, as it last reported.
+        self._positions: dict[int, int | None] = {}
+        #: The groups that were measured for the last report, and when that was.
+        self._numbers: set[int] = set()
+        self._told_at = 0.0
 
     def linked(self, peer: int) -> None:
         """Forget a member's last report on a new link: it may have restarted or upgraded."""
@@ -72,34 +78,52 @@ class Roster:
         """Store a member's report."""
         self._told[peer] = (report, trio.current_time())
 
-    def heard_of_groups(self, report: GroupReport) -> None:
+    def heard_of_groups(self, groups: Sequence[Reported]) -> None:
         """Record a leader's commit indexes, unless they are from another term."""
-        terms = {group.id: group.term for group in self._node.status()}
-        for led in report.led():
-            if terms.get(led.group) == led.term:
-                self._meters[led.group].heard(led.commit, trio.current_time())
+        now, terms = trio.current_time(), {group.id: group.term for group in self._node.status()}
+        for reported in groups:
+            if terms.get(reported.led.group) == reported.led.term:
+                self._meters[reported.led.group].heard(reported.led.commit, now)
+                self._positions[reported.led.group] = reported.position
+
+    def _measured(self, now: float) -> list[GroupStatus]:
+        """Return the replicas whose lag counts. A shard that is still arriving does not."""
+        own = self._node.id
+        groups = [g for g in self._node.status() if g.id <= ROWS_GROUP or own in g.committed.voters]
+        numbers = {group.id for group in groups}
+        if self._own.has_caught_up:
+            # A new voter was empty or had caught up at the last report.
+            for number in numbers - self._numbers:
+                self._meters[number].was_current(self._told_at)
+        for number in self._meters.keys() - numbers:
+            del self._meters[number]
+        self._numbers, self._told_at = numbers, now
+        for group in groups:
+            if group.leader == own:
+                self._meters[group.id].heard(group.applied, now)
+        return groups
+
+    def _lag_bytes(self, groups: Sequence[GroupStatus], position: int) -> int:
+        behind = [
+            (it, self._positions.get(it.id)) for it in groups if self._meters[it.id].is_behind
+        ]
+        if any(told is None for _, told in behind):
+            # An older release reports one position for all groups, and every node has them all.
+            return max([0, *(report.position - position for report, _ in self._told.values())])
+        return sum(max(0, (told or 0) - group.position) for group, told in behind)
 
     def tell(self, phase: str) -> None:
         """Measure this node's lag, and send its report to the others."""
-        now, groups = trio.current_time(), self._node.status()
-        for group in groups:
-            if group.leader == self._node.id:
-                self._meters[group.id].heard(group.applied, now)
-        if self._own.has_caught_up:
-            # A group that was added since the last report was empty at that time.
-            for group in groups[self._group_count :]:
-                self._meters[group.id].was_current(self._told_at)
-        self._group_count, self._told_at = len(groups), now
+        now = trio.current_time()
+        groups = self._measured(now)
         lags = [self._meters[group.id].lag_s(group.applied, now) for group in groups] or [None]
-        position = sum(group.position for group in groups)
-        furthest = max([position, *(report.position for report, _ in self._told.values())])
-        is_behind = any(meter.is_behind for meter in self._meters.values())
+        position = sum(group.position for group in self._node.status())
         self._own = replace(
             self._own,
             phase=phase,
             position=position,
             has_caught_up=None not in lags,
-            lag_bytes=furthest - position if is_behind else 0,
+            lag_bytes=self._lag_bytes(groups, position),
             lag_ms=round(1_000 * max(lag or 0 for lag in lags)),
             linked=[it.node for it in self.members() if it.state not in AWAY],
         )

@@ -12,6 +12,7 @@ repeats a number, so each is acknowledged, refused or unknown. Then:
 The gap is the longest time between two acknowledgements: the outage that the writer saw.
 """
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -139,7 +140,7 @@ class Writer:
         return True
 
 
-def kill_leader(cluster: Cluster, output: Output, checks: Checks, clock: Clock) -> None:
+def kill_leader(cluster: Cluster, output: Output, checks: Checks, clock: Clock) -> Writes:
     """Kill a leader during transfers across shards, and check every sum and every balance."""
     with connect(cluster.nodes[0].pg) as connection:
         transfers.open_accounts(connection)
@@ -156,25 +157,32 @@ def kill_leader(cluster: Cluster, output: Output, checks: Checks, clock: Clock) 
         leader.kill_soon()
         writer.write_until(2 * WRITES)
         leader.kill()
-    _tell(writer.writes, output)
-    checks.add(
-        f"every sum was {transfers.TOTAL:,}",
-        holds=set(sums) == {transfers.TOTAL},
-        detail=", ".join(f"{times:,} x {total:,}" for total, times in sums.most_common(5)),
-    )
+    show_writes(writer.writes, output)
+    check_sums(sums, checks)
     for node in others:
-        _check_books(node, writer.writes, checks, when=f"while {leader.name} is down")
+        check_books(node, writer.writes, checks, when=f"while {leader.name} is down")
     _restart(cluster, leader, output, checks, clock)
     when = f"with {leader.name} back"
     booked = {
-        node.name: _check_books(node, writer.writes, checks, when=when) for node in cluster.nodes
+        node.name: check_books(node, writer.writes, checks, when=when) for node in cluster.nodes
     }
     counts = ", ".join(f"{name} {len(numbers)}" for name, numbers in booked.items())
     same = all(numbers == booked[leader.name] for numbers in booked.values())
     checks.add("all nodes show the same transfers", holds=same, detail=counts)
+    return writer.writes
 
 
-def _tell(writes: Writes, output: Output) -> None:
+def check_sums(sums: Counter[int], checks: Checks, *, when: str = "") -> None:
+    """Check that the auditor read only the opening total."""
+    checks.add(
+        f"every sum was {transfers.TOTAL:,}{when}",
+        holds=set(sums) == {transfers.TOTAL},
+        detail=", ".join(f"{times:,} x {total:,}" for total, times in sums.most_common(5)),
+    )
+
+
+def show_writes(writes: Writes, output: Output) -> None:
+    """Print the outcomes of all transfers so far, and the gaps and errors of the last scene."""
     times = writes.acknowledged_at_ns[:WRITES]
     mean_ms = (times[-1] - times[0]) / (len(times) - 1) / 1e6
     output.table(
@@ -226,7 +234,7 @@ def _restart(
     checks.add(f"{node.name} catches up", holds=lag == 0, detail=detail)
 
 
-def _check_books(node: NodeProcess, writes: Writes, checks: Checks, *, when: str) -> list[int]:
+def check_books(node: NodeProcess, writes: Writes, checks: Checks, *, when: str) -> list[int]:
     """Check a node's transfers and balances, and return the numbers of the transfers."""
     with connect(node.pg) as connection:
         numbers, balances = transfers.read(connection)

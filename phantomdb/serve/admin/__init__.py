@@ -7,5 +7,7 @@ login     authentication and access levels
 patroni   Patroni's routes: the cluster, its history, switchovers, restarts
 config    /config
 records   the routes under /v1: decisions, audit, tokens
+shards    /v1/shards
+rebalancing  /v1/rebalance, and draining and removing nodes
 ```
 """

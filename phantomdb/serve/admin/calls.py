@@ -12,6 +12,7 @@ from phantomdb.catalog.keys import AUDIT
 from phantomdb.cluster.availability.configuration import Configured
 from phantomdb.cluster.availability.switchover import Switcher
 from phantomdb.cluster.journal import Journal
+from phantomdb.cluster.rebalancing.operations import Operations
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
 from phantomdb.core.rows import RowWrite
@@ -46,6 +47,7 @@ class Services:
     switcher: Switcher
     process: Process
     random: Random
+    rebalancing: Operations
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,22 +8,10 @@ from dataclasses import replace
 
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.catalog.keys import DECISIONS
-from phantomdb.cluster.availability.configuration import Configuration
+from phantomdb.cluster.availability.configuration import Configuration, check_parameters
 from phantomdb.cluster.journal import Journal
-from phantomdb.core.profile import check_setting
 from phantomdb.serve.admin.calls import Call, Response, Routes, members, taken
 from phantomdb.serve.admin.login import Power
-
-#: Prefixes of settings that only make sense for one session or transaction.
-_OF_ONE = (
-    "role",
-    "session_authorization",
-    "transaction_",
-    "phantom.idempotency_key",
-    "phantom.session_token",
-)
-#: Limits on the number and length of parameters, since every login applies them all.
-_PARAMETERS_MAX, _PARAMETER_CHARACTERS_MAX = 64, 1_024
 
 
 async def _get(call: Call) -> Response:
@@ -82,17 +70,11 @@ def _parameters(postgresql: object) -> dict[str, str]:
     sent: dict[str, object] = taken(
         members(postgresql, "postgresql", ["parameters"]), "parameters", {}
     )
-    if len(sent) > _PARAMETERS_MAX:
-        raise UsageError(f"at most {_PARAMETERS_MAX} parameters are allowed")
     texts = {name: it if isinstance(it, str) else json.dumps(it) for name, it in sent.items()}
-    for name, text in texts.items():
-        is_plain = (name + text).isprintable() and len(name + text) <= _PARAMETER_CHARACTERS_MAX
-        if name.lower().startswith(_OF_ONE) or not is_plain:
-            raise UsageError(f'parameter "{name}" cannot be set to this value for all sessions')
-        try:
-            check_setting(name, text)
-        except PhantomError as error:
-            raise UsageError(error.message) from error
+    try:
+        check_parameters(texts)
+    except PhantomError as error:
+        raise UsageError(error.message) from error
     return texts
 
 

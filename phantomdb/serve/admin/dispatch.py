@@ -23,7 +23,7 @@ from phantomdb.base.errors import (
 from phantomdb.cluster.availability.switchover import NoSwitchover
 from phantomdb.core import Reactor
 from phantomdb.core.events import HttpRequest
-from phantomdb.serve.admin import config, patroni, records, shards
+from phantomdb.serve.admin import config, patroni, rebalancing, records, shards
 from phantomdb.serve.admin.calls import Call, Process, Response, Routes, Services
 from phantomdb.serve.admin.login import (
     Caller,
@@ -35,10 +35,13 @@ from phantomdb.serve.admin.login import (
     log_in,
 )
 from phantomdb.serve.health import Health
+from phantomdb.sharding.safety import CannotLeave
 
 logger = logging.getLogger(__name__)
 
-ROUTES: Routes = patroni.ROUTES | config.ROUTES | records.ROUTES | shards.ROUTES
+ROUTES: Routes = (
+    patroni.ROUTES | config.ROUTES | records.ROUTES | shards.ROUTES | rebalancing.ROUTES
+)
 #: The time limit of a request: enough to find a leader and switch over on a slow network.
 PATIENCE_S = 30.0
 #: How often a request is retried after a write conflict.
@@ -54,6 +57,7 @@ _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
     (NoSwitchover, 412),
     (Corrupted, 500),
     (NotSupported, 501),
+    (CannotLeave, 412),
 )
 
 

@@ -46,8 +46,10 @@ fn is_password(verifier: &str, password: &str) -> bool {
 }
 
 #[pyfunction]
-fn check_setting(name: &str, value: &str) -> PyResult<()> {
-    Settings::new("").set(name, Some(value)).map_err(|error| raise(&error))
+fn check_setting(name: &str, value: &str) -> PyResult<String> {
+    let mut settings = Settings::new("");
+    let raw = settings.set_at_startup(name, value).and_then(|()| settings.raw(name));
+    raw.map_err(|error| raise(&error))
 }
 
 #[pyfunction]

@@ -248,6 +248,10 @@ impl Reactor {
         self.say(Command::Look(token));
     }
 
+    fn shard_sizes(&self, token: u64) {
+        self.say(Command::ShardSizes(token));
+    }
+
     fn distributed_tables(&self, token: u64) {
         self.say(Command::DistributedTables(token));
     }

@@ -143,6 +143,8 @@ pub enum Command {
     TemporarySchemas(u64),
     /// Asks for the distributed and reference tables of all databases: a token.
     DistributedTables(u64),
+    /// Lists the estimated size of each shard.
+    ShardSizes(u64),
     /// Founds this node's replica of a shard group whose voters are the cluster's founders.
     AddGroup(GroupId),
     /// Changes members, makes or drops a replica, or moves a snapshot: a token, and CBOR.

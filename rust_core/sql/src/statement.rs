@@ -17,6 +17,7 @@ use crate::point::{self, PointPlan};
 use crate::schema::{NamespaceChange, Password, SchemaChange, Step, TableName};
 use crate::settings::is_asked;
 use crate::system::LOCKS;
+use crate::system::calls::ClusterCall;
 
 /// The OID of `nextval`.
 pub(crate) const NEXTVAL: u32 = 1574;
@@ -60,6 +61,8 @@ pub struct Prepared {
     pub needs: Vec<Need>,
     /// Why it cannot be run, though it can be described: a call on constants fails.
     pub plan_error: Option<Error>,
+    /// Its call of a function that the control plane runs before the query.
+    pub cluster_call: Option<Arc<ClusterCall>>,
 }
 
 /// A column of a result, as RowDescription tells it.
@@ -448,7 +451,12 @@ impl Prepared {
             types: Vec::new(),
             needs: Vec::new(),
             plan_error,
+            cluster_call: None,
         }
+    }
+
+    fn is_alter_system(&self) -> bool {
+        self.cluster_call.as_ref().is_some_and(|call| call.is_alter_system())
     }
 
     /// The DECLARE of a cursor for this query.
@@ -486,7 +494,7 @@ impl Prepared {
     /// Whether its result is rows, be they of no columns (`SELECT FROM t`).
     pub fn returns_rows(&self) -> bool {
         let is_select = match &self.body {
-            Body::Query(planned) => !planned.query.is_write(),
+            Body::Query(planned) => !planned.query.is_write() && !self.is_alter_system(),
             _ => false,
         };
         is_select || !self.columns.is_empty()
@@ -535,6 +543,9 @@ impl Prepared {
 
     /// What it is called where a transaction that only reads refuses it; `None` if that runs it.
     pub fn name_of_write(&self) -> Option<String> {
+        if let Some(call) = self.cluster_call.as_ref().filter(|call| call.function.is_action) {
+            return Some(call.function.shown());
+        }
         match &self.body {
             Body::Query(planned) if writes_temporary(planned) || self.is_analysis() => None,
             Body::Query(planned) if planned.query.is_write() => {
@@ -562,6 +573,7 @@ impl Prepared {
     pub fn tag(&self, rows: u64) -> String {
         match &self.body {
             _ if self.explains => "EXPLAIN".to_owned(),
+            _ if self.is_alter_system() => "ALTER SYSTEM".to_owned(),
             Body::Empty => String::new(),
             Body::Query(planned) => planned.query.command.tag(rows),
             Body::Schema(change @ SchemaChange::CreateTable(_)) if !change.steps().is_empty() => {

@@ -24,7 +24,7 @@ def change(table, own, target):
 
 def test_old_rows_stay_readable_under_their_old_distribution():
     old = replace(TABLE, distribution=Sharding(1, 2, 4))
-    wanted = change(old, [1, "rows"], [8, 23, "none", [[2, 4, 23]]])
+    wanted = change(old, [1, "rows"], [8, 23, "none", [[2, 4, 23]], 3])
     assert wanted.target == ShardRequest(8, 23, "none", (Colocation(2, 4, 23),))
     assert wanted.numbers_wanted == 3
     objects = replace(wanted, first_set=6).decide([200, 201, 202]).objects

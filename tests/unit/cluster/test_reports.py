@@ -11,7 +11,7 @@ from kit.status import a_group
 
 from phantomdb.cluster.control import Control
 from phantomdb.cluster.disks import Disks
-from phantomdb.cluster.reports import REPORT_S, Reports
+from phantomdb.cluster.reports import REPORT_S, STALE_S, Reports
 from phantomdb.core import GroupStatus, MemberStatus
 from phantomdb.core.events import ControlReceived
 from phantomdb.wire import messages
@@ -33,6 +33,9 @@ class Core:
 
     def status(self) -> list[GroupStatus]:
         return list(self.groups)
+
+    def find_group(self, number: int) -> GroupStatus | None:
+        return next((group for group in self.groups if group.id == number), None)
 
     def stats(self) -> dict[str, int]:
         disk = {"short": 0, "free_bytes": 9, "total_bytes": 20, "reserve_bytes": 5, "pending_ms": 3}
@@ -68,7 +71,8 @@ async def test_a_leader_tells_all_who_are_linked_and_they_know_what_it_knows(
     other = Hearing(Core(2, FOLLOWED))
     for _, message in core.sent:
         other.control.received(ControlReceived(1, message))
-    assert other.reports.replicas(FOLLOWED) == (9, {1: 9, 2: 7})
+    assert other.reports.replicas(2) == (5, 9, {1: 9, 2: 7})
+    assert other.reports.groups[2].members == led.committed
     disk = DiskReport(
         is_short=False, free=9, total=20, reserve=5, pending_ms=3, sql_held=1, sql_limit=2
     )
@@ -86,11 +90,15 @@ async def test_who_leads_nothing_tells_of_its_disk_alone(
     assert all(isinstance(messages.decode(message), DiskReport) for _, message in core.sent)
 
 
-def test_a_group_that_this_node_is_not_in_is_not_kept() -> None:
-    reports = Hearing(Core(2, FOLLOWED)).reports
-    reports.heard(GroupReport.of([LedGroup(99, 5, 8, {1: 8}), LedGroup(2, 5, 9, {1: 9})]))
-    assert reports.replicas(a_group(99, leader=1, term=5)) == (0, {2: 0})
-    assert reports.replicas(FOLLOWED) == (9, {1: 9})
+async def test_a_group_without_a_local_replica_follows_its_newest_leader(mock_clock) -> None:
+    reports, everyone = Hearing(Core(2, FOLLOWED)).reports, frozenset({1, 3})
+    reports.heard(3, GroupReport.of([LedGroup(99, 6, 9, {3: 9})]))
+    reports.heard(1, GroupReport.of([LedGroup(99, 5, 8, {1: 8})]))
+    assert reports.replicas(99) == (6, 9, {3: 9})
+    assert reports.leaders(everyone) == {2: 1, 99: 3}
+    assert reports.leaders(frozenset({1})) == {2: 1}
+    mock_clock.jump(STALE_S)
+    assert reports.leaders(everyone) == {2: 1}
 
 
 @pytest.mark.parametrize(
@@ -101,6 +109,10 @@ def test_a_group_that_this_node_is_not_in_is_not_kept() -> None:
         cbor2.dumps([8, [[2, 5]]]),
         cbor2.dumps([8, [[2, 5, "x", []]]]),
         cbor2.dumps([8, [[2, 5, -1, []]]]),
+        cbor2.dumps([8, [[2, 5, 9, []]], b"\x83"]),
+        cbor2.dumps([8, [[2, 5, 9, []]], cbor2.dumps([])]),
+        cbor2.dumps([8, [[2, 5, 9, []]], cbor2.dumps([[[0, 0, [], []], [], 0, 0]])]),
+        cbor2.dumps([8, [[2, 5, 9, []]], cbor2.dumps([[[0, 0, [1], []], [], -1, 0]])]),
     ],
 )
 def test_what_is_no_message_is_said_and_changes_nothing(
@@ -109,7 +121,7 @@ def test_what_is_no_message_is_said_and_changes_nothing(
     hearing = Hearing(Core(2, FOLLOWED))
     hearing.control.received(ControlReceived(3, message))
     assert [record.getMessage()[:8] for record in caplog.records] == ["peer 3: "]
-    assert hearing.reports.replicas(FOLLOWED) == (8, {2: 7})
+    assert hearing.reports.replicas(2) == (5, 8, {2: 7})
 
 
 def test_a_message_of_another_listener_is_passed_over(caplog: pytest.LogCaptureFixture) -> None:

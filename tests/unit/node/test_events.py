@@ -59,7 +59,10 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         disk_log=who("disk log", "changed"),
         roster=SimpleNamespace(linked=lambda _: None),
         event_history=SimpleNamespace(look=lambda: None),
-        shard_groups=SimpleNamespace(on_allocated=lambda: told.did.append(("shards", allocated))),
+        shards=SimpleNamespace(
+            on_rows_applied=lambda: told.did.append(("shards", allocated)),
+            on_group_changed=lambda: None,
+        ),
         transactions=who("transactions", "take"),
         on_resp=who("cache", "take").take,
     )

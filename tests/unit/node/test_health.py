@@ -16,14 +16,15 @@ from phantomdb.cluster.availability.roster import SILENT_S, Roster
 from phantomdb.cluster.disks import Disks
 from phantomdb.cluster.formation import Self
 from phantomdb.cluster.membership import Membership
-from phantomdb.cluster.reports import Reports
+from phantomdb.cluster.rebalancing.survey import Survey
+from phantomdb.cluster.reports import Reported, Reports
 from phantomdb.core import GroupStatus
 from phantomdb.core.events import DiskChanged
 from phantomdb.node.health import NodeHealth, Starting
 from phantomdb.node.logs.disks import DiskLog
 from phantomdb.serve.admin import patroni
 from phantomdb.serve.health import DiskSizes, MemberHealth, ReplicaHealth, SqlMemory
-from phantomdb.wire.messages import DiskReport, GroupReport, NodeReport
+from phantomdb.wire.messages import DiskReport, GroupReport, LedGroup, NodeReport
 
 
 class StubbornNode:
@@ -66,13 +67,14 @@ class Told:
         self.reports = Reports(node, self.disks)
         links: Any = SimpleNamespace(connected={2}, reading=lambda _: ())
         self.roster = Roster(node, self.disks, links, REPORT)
+        membership, configured = Membership(node, OWN), Configured(node)
         self.health = NodeHealth(
             node,
-            Membership(node, OWN),
-            self.reports,
+            membership,
+            Survey(node, membership, self.reports, self.roster, configured, links=links),
             self.disks,
             roster=self.roster,
-            configured=Configured(node),
+            configured=configured,
             network=lambda: Network.WAN,
         )
 
@@ -89,12 +91,11 @@ class Told:
 
 async def test_a_follower_shows_what_the_leader_of_this_term_has_told() -> None:
     told = Told()
-    told.reports.heard(GroupReport([[2, 5, 10, [[1, 8], [2, 10]]]]))
+    told.reports.heard(2, GroupReport([[2, 5, 10, [[1, 8], [2, 10]]]]))
     both = (ReplicaHealth("n1", 8, 2), ReplicaHealth("n2", 10, 0))
     assert told.replicas() == both
-    told.reports.heard(GroupReport([[2, 4, 99, [[1, 99]]]]))
-    own = told.replicas()
-    assert own == (ReplicaHealth("n1", 8, 1),), "a report of an older term is none"
+    told.reports.heard(2, GroupReport([[2, 4, 99, [[1, 99]]]]))
+    assert told.replicas() == both, "a report of an older term is none"
 
 
 #: No index of a log; the first is too long to be written in decimals.
@@ -107,7 +108,7 @@ OUT_OF_RANGE = [[[2, 5, 10**5_000, [[1, 8]]]], [[2, 5, 10, [[1, -1]]]]]
 async def test_what_is_no_report_is_refused_and_nothing_is_shown_of_it(report: list[Any]) -> None:
     told = Told()
     with pytest.raises((TypeError, ValueError)):
-        told.reports.heard(GroupReport(report))
+        told.reports.heard(2, GroupReport(report))
     assert told.replicas() == (ReplicaHealth("n1", 8, 1),)
 
 
@@ -116,8 +117,10 @@ async def test_a_lag_is_unknown_until_a_node_has_caught_up_and_grows_while_it_do
 ) -> None:
     told = Told()
 
-    def lag_after(term: int, commit: int) -> tuple[int | None, int | None]:
-        told.roster.heard_of_groups(GroupReport([[2, term, commit, []]]))
+    def lag_after(
+        term: int, commit: int, position: int | None = None
+    ) -> tuple[int | None, int | None]:
+        told.roster.heard_of_groups([Reported(2, LedGroup(2, term, commit, {}), position=position)])
         mock_clock.jump(1)
         told.roster.tell("serving")
         return told.members()[0].lag, told.members()[0].lag_ms
@@ -126,7 +129,7 @@ async def test_a_lag_is_unknown_until_a_node_has_caught_up_and_grows_while_it_do
     assert lag_after(4, 8) == (None, None), "a deposed leader knows nothing"
     assert lag_after(5, 8) == (0, 1_000)
     assert lag_after(5, 9) == (700, 2_000)
-    assert lag_after(5, 9) == (700, 3_000)
+    assert lag_after(5, 9, position=40) == (40, 3_000), "only the groups of this node count"
     mock_clock.jump(SILENT_S)
     assert told.members()[1].state == "silent"
 
@@ -186,7 +189,7 @@ async def test_a_node_that_starts_shows_itself_alone() -> None:
 async def test_a_new_group_does_not_make_a_node_lag() -> None:
     core = StubbornNode()
     roster = Told(core).roster
-    roster.heard_of_groups(GroupReport([[2, 5, 8, []]]))
+    roster.heard_of_groups([Reported(2, LedGroup(2, 5, 8, {}))])
     roster.tell("serving")
     assert roster.own.lag is not None
     groups = [*core.status(), a_group(3, leader=0, term=0, commit=0, applied=0)]

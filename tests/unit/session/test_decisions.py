@@ -1,6 +1,7 @@
 """What sessions want is decided: plans at once, schema changes as soon as there are numbers."""
 
 from typing import Any
+from unittest.mock import AsyncMock
 
 import cbor2
 import pytest
@@ -13,7 +14,6 @@ from phantomdb.core.events import SessionWants
 from phantomdb.core.session_events import PlanWanted, SchemaWanted
 from phantomdb.planning.plan import FORMAT
 from phantomdb.session.decisions import Decisions
-from phantomdb.sharding.groups import ShardGroups
 
 SESSION = 4
 COLUMNS = [["n", 20, -1, True]]
@@ -29,7 +29,7 @@ class Fixture:
         self.reactor = self.core.reactor()
         nursery.start_soon(self.reactor.run)
         node = self.core.node(self.reactor)
-        self.decisions = Decisions(node, nursery, ShardGroups(node, list).place)
+        self.decisions = Decisions(node, nursery, AsyncMock(), AsyncMock())
 
     def want(self, wanted: Any) -> None:
         """Let a session want something."""

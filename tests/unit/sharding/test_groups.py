@@ -1,84 +1,104 @@
-"""Allocating shard groups and adding them, over a node whose system rows are a dictionary."""
+"""Allocating shard groups and founding them, over a node whose system rows are a dictionary."""
+
+from itertools import count
 
 import cbor2
 import pytest
 import trio
-from kit.status import a_group
+from kit.placements import hosts_of
 
-from phantomdb.base.errors import Conflict, NoLeader, UnknownOutcome
+from phantomdb.base.errors import Conflict, NoLeader, Refused, UnknownOutcome
 from phantomdb.catalog.distribution.tables import Colocation, ShardRequest
+from phantomdb.catalog.keys import SHARD_RANGES
 from phantomdb.core.rows import Row
 from phantomdb.sharding.groups import ShardGroups
-from phantomdb.sharding.leaders import Candidate
-
-pytestmark = pytest.mark.usefixtures("autojump_clock")
+from phantomdb.sharding.store import PlacementStore
 
 
 class FakeNode:
+    """Node 1, and its view of the cluster."""
+
     id = 1
 
-    def __init__(self):
-        self.ranges = {}
-        self.leaders = {1: 1, 2: 1}
-        self.campaigns = []
-        #: What the next writes meet: a range that is stored first, and the error.
+    def __init__(self, nodes=1):
+        self.founders = tuple(range(1, min(nodes, 3) + 1))
+        self.nodes = nodes
+        self.is_upgraded = True
+        self.rows, self.versions = {}, count(1)
+        self.founded, self.led, self.campaigns = {}, {}, []
+        #: What the next writes meet: ranges that are stored first, and the error.
         self.troubles = []
+        self.store = PlacementStore(self)
+        self.groups = ShardGroups(self, self.store, self)
 
-    def status(self):
-        return [a_group(group, leader=leader) for group, leader in self.leaders.items()]
+    def hosts(self):
+        return hosts_of(self.nodes)
 
-    async def read_rows(self, _group, _spans):
+    def can_move_copies(self):
+        return self.is_upgraded
+
+    def leaders(self):
+        return self.led
+
+    def allocate(self, ranges):
+        for first, size in ranges.items():
+            self.rows[SHARD_RANGES, first] = Row(cbor2.dumps([first, size]), next(self.versions))
+
+    def ranges(self):
+        return dict(
+            cbor2.loads(row.value) for key, row in self.rows.items() if key[0] == SHARD_RANGES
+        )
+
+    async def read_rows(self, _group, spans):
         await trio.lowlevel.checkpoint()
-        return [[Row(cbor2.dumps(it), 1) for it in sorted(self.ranges.items())]]
+        return [
+            [row for key, row in sorted(self.rows.items()) if key[0] == it.relation] for it in spans
+        ]
 
     async def write_rows(self, _group, writes):
-        [write] = writes
-        assert write.seen == 0
         if self.troubles:
             stored, error = self.troubles.pop()
-            self.ranges |= stored
+            self.allocate(stored)
             raise error
-        self.ranges |= [cbor2.loads(write.value)]
+        for write in writes:
+            key = write.relation, *write.key
+            assert write.seen in (None, self.rows.get(key, Row(b"", 0)).version)
+            self.rows[key] = Row(write.value, next(self.versions))
 
-    def add_group(self, group):
-        assert group == len(self.leaders) + 1
-        self.leaders[group] = 0
-
-    async def look(self):
-        await trio.lowlevel.checkpoint()
+    async def found_group(self, group, founders):
+        return self.founded.setdefault(group, founders) is founders
 
     def campaign(self, groups):
         self.campaigns.append(groups)
         # The peers have added the groups by the second attempt.
         if len(self.campaigns) > 1:
-            self.leaders |= dict.fromkeys(groups, self.id)
+            self.led |= dict.fromkeys(groups, self.id)
 
+    async def place(self, request):
+        async def follow():
+            await trio.sleep(0.01)
+            await self.groups.found_missing()
+            self.led |= {it.group: it.leader for it in self.store.placements.values()}
 
-def groups_of(node, count=1):
-    members = [Candidate(n, is_eligible=True, has_caught_up=True) for n in range(1, count + 1)]
-    return ShardGroups(node, lambda: members)
-
-
-async def placed(node, request):
-    groups = groups_of(node)
-
-    async def follow():
-        await trio.sleep(1)
-        await groups.add_missing()
-
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(follow)
-        first_set = await groups.place(request)
-        assert all(node.leaders[first_set + 1 + at] for at in range(request.count))
-    return first_set
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(follow)
+            return await self.groups.place(request)
 
 
 async def test_ranges_are_contiguous_and_reused():
     node = FakeNode()
-    assert await placed(node, ShardRequest(4, 23, "default")) == 2
-    assert await placed(node, ShardRequest(3, 25, "default", (Colocation(2, 4, 23),))) == 6
-    assert await placed(node, ShardRequest(7, 23, "none")) == 2
-    assert node.ranges == {2: 4, 6: 3}
+    assert await node.place(ShardRequest(4, 23, "default")) == (2, 3)
+    assert await node.place(ShardRequest(3, 25, "default", (Colocation(2, 4, 23),))) == (6, 3)
+    assert await node.place(ShardRequest(7, 23, "none")) == (2, 3)
+    assert node.ranges() == {2: 4, 6: 3}
+
+
+async def test_groups_with_other_copies_are_shared_only_on_request():
+    node, used = FakeNode(), (Colocation(2, 4, 23),)
+    assert await node.place(ShardRequest(4, 23, "default", copies=1)) == (2, 1)
+    assert await node.place(ShardRequest(4, 23, "default", used)) == (6, 3)
+    assert await node.place(ShardRequest(4, 23, "default")) == (6, 3)
+    assert await node.place(ShardRequest(4, 23, 2, used)) == (2, 1)
 
 
 @pytest.mark.parametrize(
@@ -92,18 +112,35 @@ async def test_ranges_are_contiguous_and_reused():
 async def test_an_allocation_follows_what_was_stored_meanwhile(trouble, ranges):
     node = FakeNode()
     node.troubles.append(trouble)
-    assert await placed(node, ShardRequest(8, 23, "default")) == 2
-    assert node.ranges == ranges
+    assert await node.place(ShardRequest(8, 23, "default")) == (2, 3)
+    assert node.ranges() == ranges
 
 
-async def test_a_node_campaigns_for_its_share_until_it_leads():
-    node = FakeNode()
-    node.ranges = {2: 6}
-    await groups_of(node, 3).add_missing()
+async def test_groups_of_an_older_release_are_on_all_founders_and_each_campaigns_for_its_share():
+    node = FakeNode(5)
+    node.allocate({2: 6})
+    await node.store.refresh()
+    await node.groups.found_missing()
     assert node.campaigns == [[3, 6], [3, 6]]
-    assert list(node.leaders) == [1, 2, 3, 4, 5, 6, 7, 8]
+    assert node.founded == dict.fromkeys(range(3, 9), (1, 2, 3))
 
 
-async def test_shards_without_leaders_fail_the_statement():
+async def test_a_node_founds_only_its_own_groups():
+    node = FakeNode(5)
+    await node.place(ShardRequest(10, 23, "default"))
+    assert len(node.founded) == 6
+    assert all(1 in founders and len(founders) == 3 for founders in node.founded.values())
+
+
+async def test_other_numbers_of_copies_wait_for_the_upgrade():
+    node = FakeNode(3)
+    node.is_upgraded = False
+    with pytest.raises(Refused, match="newer release"):
+        await node.groups.place(ShardRequest(2, 23, "default", copies=1))
+    assert await node.place(ShardRequest(2, 23, "default")) == (2, 3)
+
+
+async def test_shards_without_leaders_fail_the_statement(monkeypatch):
+    monkeypatch.setattr("phantomdb.sharding.groups.LEADERS_WAIT_S", 0.01)
     with pytest.raises(NoLeader):
-        await groups_of(FakeNode()).place(ShardRequest(2, 23, "default"))
+        await FakeNode().groups.place(ShardRequest(2, 23, "default"))

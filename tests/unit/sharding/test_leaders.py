@@ -1,20 +1,22 @@
 """Where shard leaders belong, and when they move."""
 
 from collections import Counter
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from phantomdb.consensus import elections
+from phantomdb.sharding import leaders
+from phantomdb.sharding.jobs import Rebalancing
 from phantomdb.sharding.leaders import (
     CALM_S,
     SETTLE_S,
     Backoff,
     Candidate,
     LeaderBalancer,
-    plan,
-    preferred_leader,
 )
+from phantomdb.sharding.placement import Placement
 
 GROUPS = range(3, 123)
 
@@ -23,11 +25,31 @@ def members(count=3, *, ineligible=(), lagging=()):
     return [Candidate(n, n not in ineligible, n not in lagging) for n in range(1, count + 1)]
 
 
+def preferred_leader(group, candidates):
+    eligible = {it.node for it in candidates if it.is_eligible}
+    return leaders.preferred_leader(
+        Placement.founded(group, [it.node for it in candidates], 3), eligible
+    )
+
+
+def plan(led, node, candidates, primary):
+    return leaders.plan(
+        led, node, candidates, primary, {it: Placement.founded(it, [1, 2, 3], 3) for it in GROUPS}
+    )
+
+
+def test_the_placement_names_the_leader_and_only_voters_stand_in():
+    placement = replace(Placement.founded(3, [2, 4, 5], 3), leader=5)
+    assert leaders.preferred_leader(placement, {1, 2, 3, 4, 5}) == 5
+    assert leaders.preferred_leader(placement, {1, 3, 4}) == 4
+    assert leaders.preferred_leader(placement, {1, 3}) is None
+
+
 @pytest.mark.parametrize(("count", "away"), [(1, ()), (3, ()), (3, (2,)), (5, ()), (5, (1,))])
 def test_eligible_members_lead_equal_shares(count, away):
-    leaders = Counter(preferred_leader(it, members(count, ineligible=away)) for it in GROUPS)
+    led = Counter(preferred_leader(it, members(count, ineligible=away)) for it in GROUPS)
     share = len(GROUPS) // (count - len(away))
-    assert leaders == {n: share for n in range(1, count + 1) if n not in away}
+    assert led == {n: share for n in range(1, count + 1) if n not in away}
 
 
 def test_only_the_groups_of_a_lost_member_move():
@@ -88,12 +110,12 @@ async def test_group_2_follows_the_primary_only_with_shards_and_no_large_transac
     node = SimpleNamespace(
         id=1,
         led=lambda: [2],
-        status=lambda: [None] * groups,
         group=lambda _: SimpleNamespace(leader=3),
         stats=lambda: {"open_intents": open_intents},
         leave=leave,
     )
-    balancer = LeaderBalancer(node, members, lambda: False)
+    store = SimpleNamespace(placements=dict.fromkeys({1, groups} - {2}), state=Rebalancing())
+    balancer = LeaderBalancer(node, store, members, lambda: False)
     for _ in range(4):
         await balancer.step()
         mock_clock.jump(1)

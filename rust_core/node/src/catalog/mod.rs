@@ -440,7 +440,7 @@ impl Observer for CatalogWatcher {
                 let stored = self.catalog.former.lock().set(oid, row);
                 stored.expect("descriptors are checked before they are written");
                 touched.push(oid);
-            } else if relation == placement::SHARD_RANGES {
+            } else if [placement::SHARD_RANGES, placement::REBALANCING].contains(&relation) {
                 self.catalog.has_new_ranges.store(true, Ordering::Relaxed);
             } else if relation == RelationId::STATISTICS {
                 // Unreadable statistics are ignored: correctness does not depend on them.

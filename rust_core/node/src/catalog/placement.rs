@@ -15,6 +15,8 @@ use super::{Catalog, set_of_group};
 pub const SYSTEM_SET: u32 = 0;
 /// The ranges of sets that are allocated for shards, by their first set.
 pub(super) const SHARD_RANGES: RelationId = RelationId { set: SYSTEM_SET, number: 21 };
+/// The row that is written with every change of the shards' wanted placements.
+pub(super) const REBALANCING: RelationId = RelationId { set: SYSTEM_SET, number: 23 };
 /// The most shard groups of a cluster.
 const SHARDS_MAX: u32 = 1_024;
 
@@ -95,6 +97,17 @@ impl Catalog {
     /// Takes the sizes that a peer has measured.
     pub fn note_remote_sizes(&self, sizes: ShardSizes) {
         self.remote_sizes.lock().extend(sizes);
+    }
+
+    /// Writes [[table's OID, set, bytes]..] for all shards of the distributed tables of all databases.
+    pub fn encode_shard_sizes(&self) -> Vec<u8> {
+        let mut sizes = Vec::new();
+        for table in self.snapshot().tables().filter(|table| table.is_distributed()) {
+            sizes.extend(table.sets().map(|set| (table.oid, set, self.shard_bytes(table, set))));
+        }
+        let mut bytes = Vec::new();
+        Encoder::new(&mut bytes).encode(sizes).expect(WRITES);
+        bytes
     }
 
     /// Writes [[database, descriptor]..] of all distributed and reference tables.

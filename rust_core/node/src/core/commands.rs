@@ -104,6 +104,11 @@ impl NodeCore {
         self.catalog.encode_distributed()
     }
 
+    /// The estimated size of each shard of each distributed table, as CBOR.
+    pub fn shard_sizes(&self) -> Vec<u8> {
+        self.catalog.encode_shard_sizes()
+    }
+
     /// Status of all groups as CBOR.
     pub fn status(&self) -> Vec<u8> {
         let groups: Vec<GroupId> = self.replication.groups().collect();

@@ -11,7 +11,7 @@ mod checks;
 mod tally;
 
 use minicbor::Decoder;
-use phantom_base::{Error, Nanos, Term, Timestamp, sqlstate};
+use phantom_base::{Error, Map, Nanos, Term, Timestamp, sqlstate};
 use phantom_sql::system::ShownReplica;
 use phantom_sql::system::shards::ShownNode;
 
@@ -79,9 +79,19 @@ pub struct Profile {
     pub settings: Vec<(String, String)>,
     /// All members, this node among them.
     pub members: Vec<ShownNode>,
+    /// The members that get no shards.
+    pub shardless: Vec<u32>,
+    /// The nodes that hold a copy of each shard's set.
+    pub copies: Map<u32, Vec<u32>>,
 }
 
 impl Profile {
+    /// The value that the cluster's configuration gives a setting.
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        let found = self.settings.iter().rfind(|(known, _)| known.eq_ignore_ascii_case(name));
+        found.map(|(_, value)| value.as_str())
+    }
+
     /// Decodes a CBOR array of the fields in order.
     ///
     /// # Errors
@@ -119,6 +129,8 @@ impl Profile {
                 others: input.decode::<Vec<_>>()?.into_iter().map(other).collect(),
                 settings: input.decode()?,
                 members: input.decode::<Vec<_>>()?.into_iter().map(member).collect(),
+                shardless: input.decode()?,
+                copies: input.decode::<Vec<_>>()?.into_iter().collect(),
             })
         };
         read().map_err(|error| {

@@ -43,6 +43,7 @@ mod transaction;
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, Map, Nanos, NumberIndex, SeededRandom, Set};
 use phantom_sql::catalog::CatalogSnapshot;
+use phantom_sql::settings::REPAIR_AFTER;
 use phantom_sql::system::Usage;
 use phantom_types::Sizes;
 use phantom_wire::pg::{Identity, Outcome, Progress, Request};
@@ -229,6 +230,12 @@ impl Sessions {
 
     /// Sets the node's profile, as supplied by the control plane.
     pub fn describe(&mut self, profile: Arc<Profile>) {
+        let repair_after = profile.setting(REPAIR_AFTER);
+        if repair_after != self.profile.setting(REPAIR_AFTER) {
+            for session in self.live.values_mut() {
+                session.pg.follow_cluster(REPAIR_AFTER, repair_after);
+            }
+        }
         self.profile = profile;
     }
 

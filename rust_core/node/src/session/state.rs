@@ -7,7 +7,7 @@ use phantom_base::{Error, GroupId, Nanos, Severity, Timestamp};
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_sql::system::Usage;
-use phantom_types::{Datum, QueryMemory, Share};
+use phantom_types::{Datum, EncodedRows, QueryMemory, Share};
 use phantom_wire::pg::{Identity, Outcome, PgSession};
 
 use super::decisions::schema::Change;
@@ -127,6 +127,8 @@ pub struct Running {
     pub table_locks: PendingLocks,
     /// The query's distributed plan, if it runs by one.
     pub plan: Option<Arc<crate::span::Plan>>,
+    /// The result of the statement's call of a cluster function: its relation's OID, and the rows.
+    pub call_result: Option<(u32, EncodedRows)>,
 }
 
 impl Running {
@@ -155,6 +157,7 @@ impl Running {
             behind_key: None,
             table_locks: Vec::new(),
             plan: None,
+            call_result: None,
         }
     }
 

@@ -114,6 +114,10 @@ impl Connections {
                 let schemas = control::encode_bytes(&core.temporary_schemas());
                 self.events.push_back(Event::Ended(token, schemas));
             }
+            Command::ShardSizes(token) => {
+                let sizes = control::encode_bytes(&core.shard_sizes());
+                self.events.push_back(Event::Ended(token, sizes));
+            }
             Command::DistributedTables(token) => {
                 let tables = control::encode_bytes(&core.distributed_tables());
                 self.events.push_back(Event::Ended(token, tables));

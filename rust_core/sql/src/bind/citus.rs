@@ -8,10 +8,11 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::coerce::Context;
 use super::scope::Scope;
 use super::{Binder, Bound, BoundStatement, inner, string_of, strings_of};
-use crate::bound::{Expr, JoinTree};
+use crate::bound::{Expr, ExprKind, JoinTree};
 use crate::schema::{DistributionChange, DistributionFunction, NamespaceChange, SchemaChange};
 use crate::settings::is_asked;
 use crate::statement::{Body, ResultColumn};
+use crate::system::calls::{ClusterFunction, Parameter, functions_named};
 use crate::system::shards::FUNCTIONS;
 
 const EXTENSION: &str = "citus";
@@ -19,7 +20,7 @@ const EXTENSION: &str = "citus";
 const ARGUMENTS: &str = "arguments of distribution functions";
 
 /// The name of the built-in function that a call may mean.
-fn name_of(call: &protobuf::FuncCall) -> Option<&str> {
+pub(super) fn name_of(call: &protobuf::FuncCall) -> Option<&str> {
     match *strings_of(&call.funcname) {
         [name] | ["pg_catalog", name] => Some(name),
         _ => None,
@@ -34,23 +35,53 @@ fn plain_call(node: Option<&Node>) -> Option<&protobuf::FuncCall> {
     (is_plain && !call.func_variadic).then_some(call)
 }
 
-/// A SELECT of one distribution function and nothing else: the function, its call, and the result's name.
-pub(super) fn distribution_call(
-    select: &SelectStmt,
-) -> Option<(DistributionFunction, &protobuf::FuncCall, &str)> {
+/// A SELECT of one call and nothing else: the call, and the result's name.
+pub(super) fn lone_call(select: &SelectStmt) -> Option<(&protobuf::FuncCall, &str)> {
     let [target] = select.target_list.as_slice() else { return None };
     let Some(Node::ResTarget(target)) = inner(Some(target)) else { return None };
-    let call = plain_call(inner(target.val.as_deref()))?;
-    let name = name_of(call)?;
-    let function = DistributionFunction::named(name)?;
+    let call =
+        plain_call(inner(target.val.as_deref())).filter(|_| select.from_clause.is_empty())?;
     let alone = SelectStmt {
         target_list: select.target_list.clone(),
         limit_option: select.limit_option,
         op: select.op,
         ..SelectStmt::default()
     };
-    let column = if target.name.is_empty() { name } else { &target.name };
-    (*select == alone).then_some((function, call, column))
+    let column = if target.name.is_empty() { name_of(call)? } else { &target.name };
+    (*select == alone).then_some((call, column))
+}
+
+/// A SELECT of one distribution function and nothing else: the function, its call, and the result's name.
+pub(super) fn distribution_call(
+    select: &SelectStmt,
+) -> Option<(DistributionFunction, &protobuf::FuncCall, &str)> {
+    let (call, column) = lone_call(select)?;
+    Some((DistributionFunction::named(name_of(call)?)?, call, column))
+}
+
+/// Matches positional and named arguments to parameters. Returns `None` if they do not fit.
+pub(super) fn arguments_by_position<'c>(
+    call: &'c protobuf::FuncCall,
+    parameters: &[Parameter],
+    required: usize,
+) -> Option<Vec<Option<&'c Node>>> {
+    let mut given = vec![None; parameters.len()];
+    let mut has_names = false;
+    for (position, argument) in call.args.iter().enumerate() {
+        let (at, value) = match inner(Some(argument))? {
+            Node::NamedArgExpr(named) => {
+                has_names = true;
+                let at = parameters.iter().position(|(name, _)| *name == named.name)?;
+                (at, inner(named.arg.as_deref())?)
+            }
+            _ if has_names => return None,
+            value => (position, value),
+        };
+        if given.get_mut(at)?.replace(value).is_some() {
+            return None;
+        }
+    }
+    given.iter().take(required).all(Option::is_some).then_some(given)
 }
 
 /// Refuses a function of Citus in a place where it cannot stand.
@@ -58,9 +89,10 @@ pub(super) fn distribution_call(
 /// # Errors
 /// `0A000`, with a hint at the form that works.
 pub(super) fn refuse_misplaced(name: &str) -> Result<()> {
-    let hint = if DistributionFunction::named(name).is_some() {
+    let is_scalar = functions_named(name).next().map(ClusterFunction::is_scalar);
+    let hint = if DistributionFunction::named(name).is_some() || is_scalar == Some(true) {
         format!("Call it in a statement of its own: SELECT {name}(...).")
-    } else if FUNCTIONS.contains(&name) {
+    } else if FUNCTIONS.contains(&name) || is_scalar.is_some() {
         format!("Use SELECT * FROM {name}().")
     } else {
         return Ok(());
@@ -103,40 +135,37 @@ impl Binder<'_> {
         select: &SelectStmt,
     ) -> Result<Option<BoundStatement>> {
         let Some((function, call, name)) = distribution_call(select) else { return Ok(None) };
-        let parameters = function.parameters();
-        let mut given: Vec<Option<Expr>> = vec![None; parameters.len()];
-        let mut has_names = false;
-        for (position, argument) in call.args.iter().enumerate() {
-            let (at, value) = match inner(Some(argument)) {
-                Some(Node::NamedArgExpr(named)) => {
-                    has_names = true;
-                    let at = parameters.iter().position(|(name, _)| *name == named.name);
-                    (at, inner(named.arg.as_deref()))
-                }
-                value => (Some(position).filter(|_| !has_names), value),
-            };
-            let place = at.and_then(|at| given.get_mut(at).zip(parameters.get(at)));
-            let (Some((slot @ None, (_, ty))), Some(value)) = (place, value) else {
-                return Err(self.wrong_arguments(function, call));
-            };
-            *slot = Some(self.distribution_argument(value, *ty, call.location)?);
-        }
-        if given.iter().take(function.required()).any(Option::is_none) {
-            return Err(self.wrong_arguments(function, call));
-        }
-        let arguments = given.into_iter().zip(parameters);
-        let arguments = arguments.map(|(value, (_, ty))| value.unwrap_or_else(|| Expr::null(*ty)));
-        let change = DistributionChange::new(function, arguments.collect());
+        let (parameters, required) = (function.parameters(), function.required());
+        let given = arguments_by_position(call, parameters, required);
+        let given = given.ok_or_else(|| self.wrong_arguments(call, parameters, required))?;
+        let arguments = self.call_arguments(call, parameters, &given)?;
+        let change = DistributionChange::new(function, arguments);
         let body = Body::Schema(SchemaChange::Distribution(Box::new(change)));
         let (name, ty) = (name.to_owned(), TypeId::VOID);
         let column = ResultColumn { name, table: 0, attnum: 0, ty, typmod: NO_TYPMOD };
         Ok(Some((Bound::Other(Box::new(body)), vec![column])))
     }
 
+    /// Binds an argument for each parameter; NULL where none is given.
+    pub(super) fn call_arguments(
+        &mut self,
+        call: &protobuf::FuncCall,
+        parameters: &[Parameter],
+        given: &[Option<&Node>],
+    ) -> Result<Vec<Expr>> {
+        let bind = |(value, (_, ty)): (&Option<&Node>, &Parameter)| match value {
+            Some(value) => self.distribution_argument(value, *ty, call.location),
+            None => Ok(Expr::null(*ty)),
+        };
+        given.iter().zip(parameters).map(bind).collect()
+    }
+
     fn distribution_argument(&mut self, node: &Node, ty: TypeId, location: i32) -> Result<Expr> {
         let value = self.over_row(node, ARGUMENTS)?;
-        if value.has_subquery() || value.draws() || value.any(&mut is_asked) {
-            let what = format!("a subquery, a setting or a volatile function in {ARGUMENTS}");
+        let mut varies = |it: &Expr| is_asked(it) || matches!(it.kind, ExprKind::Column { .. });
+        if value.has_subquery() || value.draws() || value.any(&mut varies) {
+            let what =
+                format!("a column, a subquery, a setting or a volatile function in {ARGUMENTS}");
             return Err(self.unsupported(location, what));
         }
         // A table's name is looked up when the call runs, in the newest catalog.
@@ -146,10 +175,16 @@ impl Binder<'_> {
         Ok(self.settled(value)?.0)
     }
 
-    fn wrong_arguments(&self, function: DistributionFunction, call: &protobuf::FuncCall) -> Error {
-        let names: Vec<&str> = function.parameters().iter().map(|(name, _)| *name).collect();
-        let required = names.iter().take(function.required()).copied().collect::<Vec<_>>();
-        let message = format!("function {} does not take these arguments", function.tag());
+    pub(super) fn wrong_arguments(
+        &self,
+        call: &protobuf::FuncCall,
+        parameters: &[Parameter],
+        required: usize,
+    ) -> Error {
+        let names: Vec<&str> = parameters.iter().map(|(name, _)| *name).collect();
+        let required = names.iter().take(required).copied().collect::<Vec<_>>();
+        let name = name_of(call).unwrap_or_default();
+        let message = format!("function {name}() does not take these arguments");
         self.error(sqlstate::UNDEFINED_FUNCTION, call.location, message).with_hint(format!(
             "Its parameters are ({}), of which it needs ({}).",
             names.join(", "),
@@ -164,16 +199,18 @@ impl Binder<'_> {
     ) -> Result<Option<(JoinTree, Scope)>> {
         let [item] = range.functions.as_slice() else { return Ok(None) };
         let Some(Node::List(list)) = inner(Some(item)) else { return Ok(None) };
-        let call = plain_call(inner(list.items.first())).filter(|call| call.args.is_empty());
-        let name = call.and_then(name_of).filter(|name| FUNCTIONS.contains(name));
-        let Some(name) = name.filter(|_| !range.ordinality && range.coldeflist.is_empty()) else {
+        let call = plain_call(inner(list.items.first()));
+        let call = call.filter(|_| !range.ordinality && range.coldeflist.is_empty());
+        let Some((call, name)) = call.zip(call.and_then(name_of)) else { return Ok(None) };
+        let is_view = call.args.is_empty() && FUNCTIONS.contains(&name);
+        if !is_view && !self.note_cluster_call(call)? {
             return Ok(None);
-        };
+        }
         let range = protobuf::RangeVar {
             schemaname: "pg_catalog".to_owned(),
             relname: name.to_owned(),
             alias: range.alias.clone(),
-            location: call.map_or(-1, |call| call.location),
+            location: call.location,
             ..protobuf::RangeVar::default()
         };
         let table = self.range_variable(&range)?;

@@ -86,6 +86,7 @@ pub(super) fn explain(
     let query = Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]);
     let query = Query { parameters: prepared.parameters.clone(), ..query };
     let explained = Some(Arc::new(with_analysis(planned, names, &options)));
+    let prepared = Prepared { cluster_call: None, ..prepared };
     Ok(explaining(prepared, Planned { explained, ..Planned::new(query, Vec::new()) }, ty))
 }
 

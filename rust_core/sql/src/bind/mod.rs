@@ -15,6 +15,7 @@ mod builtin;
 mod change;
 mod check;
 mod citus;
+mod cluster_calls;
 mod coerce;
 mod collation;
 mod column;
@@ -91,6 +92,7 @@ use crate::schema::{NamespaceChange, SchemaChange, TableName};
 use crate::settings::Settings;
 use crate::simplify::{forget_unnamed, simplify};
 use crate::statement::{Body, Planned, Prepared, ResultColumn};
+use crate::system::calls::ClusterCall;
 pub(crate) use cursor::Declared;
 use nested::Level;
 use rows::Listed;
@@ -204,6 +206,7 @@ fn prepare_node(
         types,
         needs,
         plan_error,
+        cluster_call: binder.cluster_call,
         ..prepared
     };
     let prepared = match binder.declared {
@@ -291,6 +294,8 @@ struct Binder<'a> {
     rests_on: Vec<Arc<Table>>,
     /// The cursor that is declared for the query, if one is.
     declared: Option<Declared>,
+    /// Its call of a function that the control plane runs.
+    cluster_call: Option<Arc<ClusterCall>>,
     /// Parts of expressions that were copied.
     copied: usize,
     /// What it has seen of what the statement does with tables.
@@ -339,6 +344,7 @@ impl<'a> Binder<'a> {
             views: Vec::new(),
             rests_on: Vec::new(),
             declared: None,
+            cluster_call: None,
             copied: 0,
             seen: needs::Seen::default(),
         })
@@ -390,8 +396,11 @@ impl<'a> Binder<'a> {
         let body = match node {
             Node::SelectStmt(select) if select.into_clause.is_none() => {
                 let call = self.distribution_statement(select)?;
+                let moved = cluster_calls::moved_to_from(select);
+                let select = moved.as_ref().unwrap_or(select);
                 return call.map_or_else(|| self.select_statement(select), Ok);
             }
+            Node::AlterSystemStmt(alter) => return self.alter_system(alter),
             Node::InsertStmt(insert) => return self.insert_statement(insert),
             Node::UpdateStmt(update) => return self.update_statement(update),
             Node::DeleteStmt(delete) => return self.delete_statement(delete),

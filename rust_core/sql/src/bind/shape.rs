@@ -34,6 +34,7 @@ pub fn prepare_shape(
 fn plain(statement: &Prepared) -> Option<&Planned> {
     let is_plain = !statement.of_the_moment
         && !statement.explains
+        && statement.cluster_call.is_none()
         && statement.plan_error.is_none()
         && statement.named.is_empty()
         && statement.types.is_empty();

@@ -106,7 +106,7 @@ impl Binder<'_> {
     }
 }
 
-fn bind_set(set: &protobuf::VariableSetStmt) -> Result<Utility> {
+pub(super) fn bind_set(set: &protobuf::VariableSetStmt) -> Result<Utility> {
     let name = setting_name(&set.name);
     match set.kind() {
         VariableSetKind::VarResetAll => Ok(Utility::Reset(None)),

@@ -92,6 +92,8 @@ pub struct CallContext<'a> {
     pub eval: &'a EvalContext,
     /// The session's `citus.shard_count`.
     pub shard_count: u32,
+    /// The session's `phantom.shard_copies`.
+    pub shard_copies: u32,
     /// The session's database, as its transaction sees it.
     pub catalog: &'a CatalogSnapshot,
     /// The same of all databases, which share the shard groups.
@@ -105,6 +107,7 @@ struct Plan {
     target: Target,
     /// First set, shard count and column type of every colocation in the cluster.
     in_use: Set<(u32, u32, u32)>,
+    shard_copies: u32,
     steps: Vec<Step>,
 }
 
@@ -158,7 +161,8 @@ impl DistributionChange {
             Some((sharding.first_set, sharding.count, column_type(table, sharding).0))
         };
         let in_use = context.cluster.tables().filter_map(colocation).collect();
-        Ok(Self { plan: Some(Plan { tables, target, in_use, steps }), ..self.clone() })
+        let plan = Plan { tables, target, in_use, shard_copies: context.shard_copies, steps };
+        Ok(Self { plan: Some(plan), ..self.clone() })
     }
 
     pub(super) fn steps(&self) -> &[Step] {
@@ -171,7 +175,8 @@ impl DistributionChange {
     }
 
     /// Writes [`distribute`, [[column, hidden table | null]..], target]. The target is `local`, `reference` or
-    /// [shard count, column type, `default` | `none` | first set, [[first set, shard count, column type]..]].
+    /// [shard count, column type, `default` | `none` | first set, [[first set, shard count, column type]..],
+    /// copies].
     pub(super) fn write(&self, out: &mut Out<'_>) -> Written {
         let plan = self.plan.as_ref().expect("a call is resolved before it is decided");
         out.array(3)?.str("distribute")?.array(plan.tables.len() as u64)?;
@@ -183,13 +188,13 @@ impl DistributionChange {
             Target::Local => out.str("local")?,
             Target::Reference => out.str("reference")?,
             Target::Hash { count, ty, colocation } => {
-                out.array(4)?.u32(count)?.u32(ty.0)?;
+                out.array(5)?.u32(count)?.u32(ty.0)?;
                 match colocation {
                     Colocation::Default => out.str("default")?,
                     Colocation::Alone => out.str("none")?,
                     Colocation::At(first_set) => out.u32(first_set)?,
                 };
-                out.encode(plan.in_use.iter().collect::<Vec<_>>())?
+                out.encode(plan.in_use.iter().collect::<Vec<_>>())?.u32(plan.shard_copies)?
             }
         };
         Ok(())

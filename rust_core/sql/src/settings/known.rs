@@ -72,7 +72,26 @@ const SHARD_COUNT: &str = "citus.shard_count";
 /// Whether queries are cut into fragments.
 const PUSHDOWN: &str = "phantom.pushdown";
 
+/// How many copies each shard gets when a table is distributed.
+const SHARD_COPIES: &str = "phantom.shard_copies";
+
+/// How long a node may be unreachable before its copies are replaced. Only ALTER SYSTEM sets it.
+pub const REPAIR_AFTER: &str = "phantom.repair_after";
+
 impl super::Settings {
+    /// The value of `phantom.shard_copies`.
+    pub fn shard_copies(&self) -> u32 {
+        let count = self.show(SHARD_COPIES).ok().and_then(|count| count.parse().ok());
+        count.expect("it was checked when it was set")
+    }
+
+    /// Adopts the cluster's value of a setting that sessions cannot change; `None` is its default.
+    pub fn follow_cluster(&mut self, name: &str, value: Option<&str>) {
+        let default = find(name).map_or("", |known| known.default);
+        // The value was checked before it was stored.
+        let _ = self.set_at_startup(name, value.unwrap_or(default));
+    }
+
     /// The value of `phantom.pushdown`.
     pub fn has_pushdown(&self) -> bool {
         self.values.get(PUSHDOWN).is_none_or(|value| value == "on")
@@ -167,14 +186,16 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("parallel_tuple_cost", Kind::Real(0.0, f64::MAX), "0.1"),
     // Ours: PostgreSQL lists no such names before an extension has them.
     hidden(setting(SHARD_COUNT, Kind::Integer(1, crate::catalog::SHARD_COUNT_MAX as i64, Unit::None), "32")),
-    // Accepted for scripts written for Citus. Every node has a replica of every shard.
+    // Accepted for scripts written for Citus. `phantom.shard_copies` decides instead.
     hidden(setting("citus.shard_replication_factor", Kind::Integer(1, 100, Unit::None), "1")),
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
     hidden(setting(PUSHDOWN, Kind::Bool, "on")),
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
+    hidden(setting(REPAIR_AFTER, Kind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),
     hidden(setting(SESSION_TOKEN, Kind::Token, "0")),
+    hidden(setting(SHARD_COPIES, Kind::Integer(1, 5, Unit::None), "3")),
     setting("plan_cache_mode", Kind::Word(&["auto", "force_generic_plan", "force_custom_plan"]), "auto"),
     setting("quote_all_identifiers", Kind::Bool, "off"),
     setting("random_page_cost", Kind::Real(0.0, f64::MAX), "4"),

@@ -28,6 +28,7 @@ pub use constraints::Constraints;
 pub use encoding::Encoding;
 pub use freshness::Freshness;
 use freshness::Reads;
+pub use known::REPAIR_AFTER;
 pub(crate) use known::facts;
 pub(crate) use known::is_foreign;
 use known::{IDEMPOTENCY_KEY, Kind, SETTINGS, find};
@@ -184,6 +185,15 @@ impl Settings {
     /// `42704` unknown name, `22023` bad value, `55P02` fixed, `0A000` a value that would have to
     /// change answers in a way that this release does not.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
+        if name.eq_ignore_ascii_case(REPAIR_AFTER) {
+            let message = format!("parameter \"{REPAIR_AFTER}\" belongs to the cluster");
+            return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
+                .with_hint("Use ALTER SYSTEM SET."));
+        }
+        self.set_any(name, value)
+    }
+
+    fn set_any(&mut self, name: &str, value: Option<&str>) -> Result<()> {
         let lower = name.to_ascii_lowercase();
         let Some(known) = find(&lower) else {
             // PostgreSQL keeps any name with a dot for extensions; ours are not such.
@@ -352,7 +362,7 @@ impl Settings {
 
     /// Sets one from the startup packet: what RESET goes back to.
     pub fn set_at_startup(&mut self, name: &str, value: &str) -> Result<()> {
-        self.set(name, Some(value))?;
+        self.set_any(name, Some(value))?;
         let lower = name.to_ascii_lowercase();
         let value = self.values.get(&lower).cloned().unwrap_or_default();
         self.startup.insert(lower, value);

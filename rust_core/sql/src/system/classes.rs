@@ -23,7 +23,10 @@ pub(super) fn each_table(
     mut with: impl FnMut(&Table, Kind) -> Result<()>,
 ) -> Result<()> {
     let has_citus = catalog.has_schema(crate::schema::CITUS_SCHEMA);
-    let is_listed = |oid| has_citus || !super::shards::RELATIONS.contains(&oid);
+    let is_listed = |oid| {
+        !super::calls::RESULTS.contains(&oid)
+            && (has_citus || !super::shards::RELATIONS.contains(&oid))
+    };
     for relation in relations::all().filter(|relation| is_listed(relation.table.oid)) {
         with(&relation.table, if relation.is_view { Kind::View } else { Kind::Table })?;
     }

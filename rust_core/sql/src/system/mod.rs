@@ -35,8 +35,8 @@ use phantom_types::{Definition, Dictionary, EncodedRows};
 
 pub use live::databases::{DATABASES, Usage, databases};
 pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
-pub use live::shards;
 pub use live::{ACTIVITY, Activity, LOCKS, LockedBy, ShownLock, activity, is_live, locks};
+pub use live::{calls, shards};
 pub(crate) use numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
 pub use relations::{NOBODYS, named, relation};
 pub use sequences::sequence_of;

@@ -91,6 +91,11 @@ impl PgSession {
         (discards && self.settings.uses_temporary()).then(step)
     }
 
+    /// Adopts the cluster's value of a setting that sessions cannot change; `None` is its default.
+    pub fn follow_cluster(&mut self, name: &str, value: Option<&str>) {
+        self.settings.follow_cluster(name, value);
+    }
+
     /// Shows or changes a setting for a statement that is about to run.
     ///
     /// # Errors

@@ -30,6 +30,7 @@ impl Sessions {
             parameters: &running.parameters,
             eval: &session.pg.eval(),
             shard_count: session.pg.settings().shard_count(),
+            shard_copies: session.pg.settings().shard_copies(),
             catalog,
             cluster: &cluster,
         })?;

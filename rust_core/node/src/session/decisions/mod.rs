@@ -3,8 +3,10 @@
 //! ```text
 //! routes  cached routes of queries          schema        schema changes
 //! rows    the catalog rows that they write  distribution  calls that distribute a table
+//! calls   functions that the control plane runs
 //! ```
 
+mod calls;
 mod distribution;
 pub mod routes;
 mod rows;
@@ -32,7 +34,7 @@ const HERE: GroupId = GroupId(0);
 pub struct SessionEvent {
     /// The event's id, which the answer repeats.
     pub id: u64,
-    /// `plan` or `schema`.
+    /// `plan`, `schema` or `call`.
     pub kind: &'static str,
     /// The request, as CBOR.
     pub body: Vec<u8>,
@@ -44,11 +46,14 @@ pub enum Answer {
     Plan(Route, Option<Vec<u8>>),
     /// The new descriptors of changed objects (`None` if dropped), and notices for the client.
     Change(OwnObjects, Vec<Error>),
+    /// The rows that a function returns, and notices for the client.
+    Called(calls::TextRows, Vec<Error>),
     /// The request was refused.
     Failed(Error),
 }
 
-/// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..]] | [2, error]
+/// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..]] | [2, error] |
+/// [7, [[text | null..]..], [error..]]
 ///
 /// # Errors
 /// If the bytes are malformed.
@@ -62,15 +67,9 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
             for _ in 0..input.array()?.unwrap_or(0) {
                 objects.push(decode_object(&mut input)?);
             }
-            let mut notices = Vec::new();
-            for _ in 0..input.array()?.unwrap_or(0) {
-                let notice = decode_error(&mut input)?;
-                let is_warning = notice.sqlstate.as_str().starts_with("01");
-                let severity = if is_warning { Severity::Warning } else { Severity::Notice };
-                notices.push(notice.with_severity(severity));
-            }
-            Answer::Change(objects, notices)
+            Answer::Change(objects, decode_notices(&mut input)?)
         }
+        7 => Answer::Called(input.decode()?, decode_notices(&mut input)?),
         2 => Answer::Failed(decode_error(&mut input)?),
         other => {
             return Err(minicbor::decode::Error::message(format!("an answer of kind {other}")));
@@ -108,6 +107,17 @@ fn decode_object(
     let object = Object::decode(input.bytes()?);
     let wrong = |error: Error| minicbor::decode::Error::message(error.message.clone());
     Ok((oid, Some(object.map_err(wrong)?)))
+}
+
+fn decode_notices(input: &mut Decoder<'_>) -> Result<Vec<Error>, minicbor::decode::Error> {
+    let mut notices = Vec::new();
+    for _ in 0..input.array()?.unwrap_or(0) {
+        let notice = decode_error(input)?;
+        let is_warning = notice.sqlstate.as_str().starts_with("01");
+        let severity = if is_warning { Severity::Warning } else { Severity::Notice };
+        notices.push(notice.with_severity(severity));
+    }
+    Ok(notices)
 }
 
 /// [SQLSTATE, message, hint], then the detail if there is one

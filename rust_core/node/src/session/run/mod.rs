@@ -140,7 +140,7 @@ impl Sessions {
         planned: &Arc<Planned>,
         parameters: &[Datum],
     ) {
-        if self.begin_planned(below, id, planned) {
+        if self.begin_cluster_call(below, id, planned) || self.begin_planned(below, id, planned) {
             return;
         }
         let is_analysis = matches!(planned.query.command, Command::Analyze(_));
@@ -355,6 +355,7 @@ impl Sessions {
                 self.follow(below, id, route);
             }
             Answer::Change(tables, notices) => self.write_change(below, id, tables, notices),
+            Answer::Called(rows, notices) => self.on_call_answered(below, id, &rows, &notices),
             Answer::Failed(error) => self.fail_running(below, id, error),
         }
         Ok(())

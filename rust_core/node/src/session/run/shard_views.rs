@@ -1,11 +1,12 @@
 //! Supplies Citus's live relations to a query that runs on this node.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Result};
+use phantom_base::{Map, Result, Set};
 use phantom_sql::catalog::{CatalogSnapshot, Table};
 use phantom_sql::execute::FragmentInput;
 use phantom_sql::statement::Planned;
 use phantom_sql::system::shards::{Cluster, LIVE};
+use phantom_types::EncodedRows;
 
 use crate::catalog::Catalog;
 use crate::health::Profile;
@@ -17,6 +18,7 @@ pub(super) struct ShardViews {
     sizes: Catalog,
     profile: Arc<Profile>,
     leaders: Map<u32, u32>,
+    call_result: Option<(u32, EncodedRows)>,
 }
 
 impl Sessions {
@@ -28,10 +30,13 @@ impl Sessions {
         planned: &Planned,
     ) -> Option<ShardViews> {
         planned.tables.iter().find(|table| LIVE.contains(&table.oid))?;
+        let tables = self.catalog_of(id);
         let leader = |set| Some((set, below.leaders.leader(self.catalog.group_of(set).ok()?).0));
-        let leaders = self.catalog.sets().into_iter().filter_map(leader).collect();
+        let sets: Set<u32> = tables.tables().flat_map(|table| table.sets()).collect();
+        let leaders = sets.into_iter().filter_map(leader).collect();
+        let call_result = self.live.get(&id)?.running.as_ref()?.call_result.clone();
         let (sizes, profile) = (self.catalog.clone(), Arc::clone(&self.profile));
-        Some(ShardViews { tables: self.catalog_of(id), sizes, profile, leaders })
+        Some(ShardViews { tables, sizes, profile, leaders, call_result })
     }
 }
 
@@ -41,12 +46,18 @@ impl ShardViews {
         let cluster = Cluster {
             catalog: &self.tables,
             nodes: &self.profile.members,
+            shardless: &self.profile.shardless,
+            copies: &self.profile.copies,
             leaders: &self.leaders,
             size_bytes: &|table: &Table, set| self.sizes.shard_bytes(table, set),
         };
         let names = &mut Arc::make_mut(&mut input.eval.format).names;
         for table in input.tables.iter().filter(|table| LIVE.contains(&table.oid)) {
-            *names = std::mem::take(names).with_rows(table.oid, cluster.rows(table.oid)?);
+            let rows = match &self.call_result {
+                Some((oid, rows)) if *oid == table.oid => Arc::clone(rows),
+                _ => cluster.rows(table.oid)?,
+            };
+            *names = std::mem::take(names).with_rows(table.oid, rows);
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! System views of live state. The component that owns the state supplies their rows for each
 //! statement.
 
+pub mod calls;
 pub mod databases;
 pub mod replicas;
 pub mod shards;

@@ -1,12 +1,11 @@
 //! Citus's relations: distributed tables, their shards, and the nodes that hold them.
 //!
 //! `pg_dist_partition`, `pg_dist_shard` and the extension's rows come from the catalog alone. The others are live:
-//! they show nodes, leaders or sizes. Every node has a replica of every shard, and sizes are those of the replica
-//! on the node that answers.
+//! they show nodes, leaders or sizes. Sizes are those of the answering node's replica, or else of the leader's.
 
 use std::ops::RangeInclusive;
 
-use phantom_base::{Map, Result};
+use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted, size_pretty};
 
 use super::{Rows, relation};
@@ -51,6 +50,10 @@ pub struct Cluster<'a> {
     pub catalog: &'a CatalogSnapshot,
     /// All members.
     pub nodes: &'a [ShownNode],
+    /// The members that get no shards, because they are joining or draining.
+    pub shardless: &'a [u32],
+    /// The nodes that hold a copy of each set. A set that is not listed is on every node.
+    pub copies: &'a Map<u32, Vec<u32>>,
     /// The node that leads the group of each set, where one is known.
     pub leaders: &'a Map<u32, u32>,
     /// The bytes of a table's rows and indexes in one set.
@@ -187,7 +190,11 @@ impl Cluster<'_> {
             "citus_get_active_worker_nodes" => self.active_nodes(&mut rows),
             "citus_check_cluster_node_health" => self.node_health(&mut rows),
             "phantom_shards" => self.phantom_shards(&mut rows),
-            other => unreachable!("{other} is no live relation of Citus"),
+            function => {
+                let message = format!("\"{function}\" is a function");
+                Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message)
+                    .with_hint(format!("Use SELECT * FROM {function}(...).")))
+            }
         }?;
         Ok(rows.finish())
     }
@@ -204,7 +211,10 @@ impl Cluster<'_> {
     /// The nodes that have a replica of a shard, its leader first.
     fn replicas(&self, shard: &Shard<'_>) -> impl Iterator<Item = &ShownNode> {
         let leader = self.leader(shard);
-        leader.into_iter().chain(self.nodes.iter().filter(move |node| Some(*node) != leader))
+        let copies = self.copies.get(&shard.set);
+        let holds = move |node: &&ShownNode| copies.is_none_or(|it| it.contains(&node.node));
+        let followers = self.nodes.iter().filter(move |node| Some(*node) != leader);
+        leader.into_iter().chain(followers).filter(holds)
     }
 
     fn pg_dist_node(&self, rows: &mut Rows) -> Result<()> {
@@ -215,6 +225,7 @@ impl Cluster<'_> {
                 ("nodename", (&node.host).into()),
                 ("nodeport", node.port.into()),
                 ("isactive", node.is_active.into()),
+                ("shouldhaveshards", (!self.shardless.contains(&node.node)).into()),
             ])
         })
     }

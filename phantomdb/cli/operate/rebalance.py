@@ -1,0 +1,199 @@
+"""`phantomdb rebalance`: plans, starts, shows and stops moves of shards."""
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+import click
+
+from phantomdb.base.errors import NoLeader, PhantomError, Refused, UnknownOutcome
+from phantomdb.cli.operate.remote import Remote, remote
+from phantomdb.client.admin import Admin
+from phantomdb.client.view import Unreachable
+from phantomdb.node.world import RealWorld
+
+Json = Mapping[str, Any]
+#: The interval between requests for a job's progress.
+POLL_S = 0.2
+_BAR_WIDTH = 30
+_UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
+#: The option of commands that wait for their moves.
+NO_WAIT = click.option("--no-wait", is_flag=True, help="Return at once. The moves go on.")
+
+
+@click.group(epilog="Example: phantomdb rebalance status")
+def rebalance() -> None:
+    """Move shards between nodes. Reads and writes go on meanwhile.
+
+    Rebalancing starts by itself when a node joins, or has been unreachable for
+    phantom.repair_after. Showing needs phantom_monitor, and starting and stopping phantom_operator.
+    """
+
+
+@rebalance.command(epilog="Example: phantomdb rebalance plan")
+@remote
+def plan(api: Remote) -> None:
+    """Show each node's share, and the moves that `start` would make. Changes nothing."""
+    told = json.loads(api.admin.ask("GET", "/v1/rebalance/plan"))
+    if api.as_json:
+        api.show((), [told])
+        return
+    _show_nodes(api, told["nodes"])
+    api.output.say("")
+    if moves := told["moves"]:
+        _show_moves(api, moves)
+        api.output.say(
+            f"{len(moves)} moves, {_size(sum(it['size_bytes'] for it in moves))} to copy"
+        )
+    else:
+        api.output.say("Nothing needs to move.")
+
+
+@rebalance.command(epilog="Example: phantomdb rebalance start")
+@remote
+@NO_WAIT
+def start(api: Remote, *, no_wait: bool) -> None:
+    """Make the planned moves, and let rebalancing start by itself again.
+
+    Interrupting the command does not stop the moves.
+    """
+    admins = admins_of(api)
+    job = json.loads(api.admin.ask("POST", "/v1/rebalance"))["job"]
+    if job and not api.as_json:
+        _show_moves(api, job["moves"])
+    if job is None:
+        api.done("Nothing needs to move.")
+    elif no_wait:
+        api.done(f"Job {job['id']} is running.")
+    else:
+        told = follow(api, admins, lambda it: _has_ended(it["job"], job["id"]))
+        _show_status(api, told)
+        if told["job"]["id"] == job["id"] and told["job"]["state"] != "finished":
+            raise Refused(f"job {job['id']} has ended as {told['job']['state']}")
+
+
+@rebalance.command(epilog="Example: phantomdb rebalance status --wait")
+@remote
+@click.option("--wait", "waits", is_flag=True, help="Follow the progress until nothing moves.")
+def status(api: Remote, *, waits: bool) -> None:
+    """Show the running or last job, its progress and its unfinished moves."""
+    if waits:
+        _show_status(api, follow(api, admins_of(api), lambda it: it["state"] == "idle"))
+    else:
+        _show_status(api, json.loads(api.admin.ask("GET", "/v1/rebalance")))
+
+
+@rebalance.command(epilog="Example: phantomdb rebalance stop")
+@remote
+def stop(api: Remote) -> None:
+    """Cancel the running job, and pause rebalancing and repairs until `start`.
+
+    Finished moves stay. Unfinished copies are dropped.
+    """
+    job = json.loads(api.admin.ask("DELETE", "/v1/rebalance"))["job"]
+    what = "No job was running."
+    if job:
+        what = (
+            f"Job {job['id']} is cancelled after {job['moves_done']} of {job['moves_total']} moves."
+        )
+    api.done(f"{what} Rebalancing and repairs are paused until `phantomdb rebalance start`.")
+
+
+def _has_ended(job: Json, number: int) -> bool:
+    return bool(job["id"] != number or job["state"] != "running")
+
+
+def admins_of(api: Remote, *, without: str = "") -> list[Admin]:
+    """Return clients of the given address and then of the other members, with `without` last."""
+    cluster = api.cluster()
+    others = [it for it in cluster.members if it.api_url and it.name != cluster.answered_by]
+    admins = [replace(api.admin, address=it.admin) for it in others if it.name != without]
+    return [*admins, api.admin] if cluster.answered_by == without else [api.admin, *admins]
+
+
+def follow(api: Remote, admins: Sequence[Admin], is_done: Callable[[Json], bool]) -> Json:
+    """Show a progress bar until the status is done, and return that status.
+
+    If a node fails, the next one is asked. Raises `UnknownOutcome` if none answers for the timeout.
+    """
+    clock, at = RealWorld.make().clock, 0
+    answered_ns = clock.monotonic_ns()
+    with api.output.gauge("moves") as show:
+        while True:
+            try:
+                told: Json = json.loads(admins[at].ask("GET", "/v1/rebalance"))
+            except PhantomError as error:
+                is_transient = isinstance(error, Unreachable | NoLeader | UnknownOutcome)
+                if not is_transient and admins[at] is api.admin:
+                    raise
+                if clock.monotonic_ns() - answered_ns > api.admin.timeout_s * 1e9:
+                    hint = "The moves go on. See `phantomdb rebalance status`."
+                    raise UnknownOutcome(f"no node answers: {error.message}", hint=hint) from error
+                at = (at + 1) % len(admins)
+            else:
+                if is_done(told):
+                    return told
+                answered_ns = clock.monotonic_ns()
+                if (job := told["job"]) and job["state"] == "running":
+                    show(job["moves_done"], job["moves_total"], _copied(job))
+                elif told["waiting"]:
+                    show(0, 0, f"waiting: {told['waiting']}")
+            clock.sleep(POLL_S)
+
+
+def _show_status(api: Remote, told: Json) -> None:
+    if api.as_json:
+        api.show((), [told])
+        return
+    say = api.output.say
+    _show_nodes(api, told["nodes"])
+    say("")
+    if job := told["job"]:
+        done, total = job["moves_done"], job["moves_total"]
+        filled = _BAR_WIDTH * done // total if total else _BAR_WIDTH
+        say(f"Job {job['id']} ({job['kind']}, {job['author']}) is {job['state']}.")
+        say(f"[{'#' * filled:.<{_BAR_WIDTH}}] {done} of {total} moves, {_copied(job)}")
+        if job["error"]:
+            say(job["error"])
+        if left := [it for it in job["moves"] if it["state"] in ("running", "scheduled", "failed")]:
+            _show_moves(api, left)
+    else:
+        say("No job has run yet.")
+    if told["draining"]:
+        say(f"Draining: {', '.join(told['draining'])}")
+    if told["waiting"]:
+        say(f"Waiting: {told['waiting']}")
+    if told["paused"]:
+        say("Rebalancing and repairs are paused until `phantomdb rebalance start`.")
+    if told["maintenance"]:
+        say("Maintenance mode is on, so no job starts by itself.")
+
+
+def _show_nodes(api: Remote, nodes: Sequence[Json]) -> None:
+    api.output.table(
+        ("node", "condition", "copies", "planned", "leaders", "size"),
+        [
+            (
+                *(it[key] for key in ("name", "condition", "copies", "planned_copies", "leaders")),
+                _size(it["size_bytes"]),
+            )
+            for it in nodes
+        ],
+    )
+
+
+def _show_moves(api: Remote, moves: Sequence[Json]) -> None:
+    columns = ["group", "action", "from", "to", "size", "reason"]
+    columns += ["state"] if "state" in moves[0] else []
+    sized = [{**it, "size": _size(it["size_bytes"]) if it["size_bytes"] else None} for it in moves]
+    api.show(columns, sized)
+
+
+def _copied(job: Json) -> str:
+    return f"{_size(job['bytes_done'])} of {_size(job['bytes_total'])}"
+
+
+def _size(size_bytes: int) -> str:
+    power = min(max(size_bytes.bit_length() - 1, 0) // 10, len(_UNITS) - 1)
+    return f"{size_bytes / 1024**power:.{1 if power else 0}f} {_UNITS[power]}"

@@ -1,0 +1,95 @@
+//! Sends a statement's call of a cluster function to the control plane, and runs the query over the answer.
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_sql::statement::Planned;
+use phantom_sql::system::NOBODYS;
+use phantom_sql::system::calls::ClusterCall;
+use phantom_wire::pg::Outcome;
+
+use super::WRITES;
+use crate::session::roles::rights::role_of;
+use crate::session::slow::Wait;
+use crate::session::{Below, SessionId, Sessions};
+
+/// The result of a call: each value as text, or NULL.
+pub type TextRows = Vec<Vec<Option<String>>>;
+
+impl Sessions {
+    /// Starts the running statement's call, unless it has none or has its result. Returns whether the statement
+    /// now waits or has failed.
+    pub(in crate::session) fn begin_cluster_call(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        planned: &Planned,
+    ) -> bool {
+        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let waiting = running.filter(|running| running.call_result.is_none());
+        let call = waiting.and_then(|running| running.statement.as_ref()?.cluster_call.clone());
+        let Some(call) = call else { return false };
+        match self.encode_call(id, &call, planned) {
+            Ok(request) => {
+                let session = self.live.get_mut(&id).expect("its statement runs");
+                session.timing.wait(below.now, Some(Wait::Decision));
+                self.ask(id, "call", request);
+            }
+            Err(error) => self.fail_running(below, id, error),
+        }
+        true
+    }
+
+    /// Checks a call, and writes [function, role, database, [[parameter, text]..]].
+    fn encode_call(
+        &mut self,
+        id: SessionId,
+        call: &ClusterCall,
+        planned: &Planned,
+    ) -> Result<Vec<u8>> {
+        let catalog = self.catalog_of(id);
+        let session = self.live.get(&id).expect("its statement runs");
+        let (name, role) = (call.function.shown(), session.pg.settings().role());
+        if planned.tables.iter().any(|table| table.colocation != NOBODYS && table.view.is_none()) {
+            return Err(Error::unsupported(format!("{name} beside other tables")));
+        }
+        if call.function.is_action && !catalog.is_superuser(role_of(&catalog, role)) {
+            let message = format!("must be superuser to execute {name}");
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        }
+        if call.is_alter_system() && session.pg.is_in_block() {
+            let message = format!("{name} cannot run inside a transaction block");
+            return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
+        }
+        let running = session.running.as_ref().expect("its statement runs");
+        let arguments = call.evaluate(&running.parameters, &session.pg.eval())?;
+        let mut bytes = Vec::new();
+        let request = (call.function.name, role, session.pg.database(), arguments);
+        minicbor::encode(request, &mut bytes).expect(WRITES);
+        Ok(bytes)
+    }
+
+    /// Resumes a statement with the control plane's answer to its call.
+    pub(in crate::session) fn on_call_answered(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        rows: &TextRows,
+        notices: &[Error],
+    ) {
+        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let Some(running) = session.running.as_mut() else { return };
+        let call = running.statement.as_ref().and_then(|it| it.cluster_call.clone());
+        let (Some(call), Some(planned)) = (call, running.query().cloned()) else { return };
+        session.pg.notices(notices);
+        if call.is_alter_system() {
+            return self.end_running(below, id, Outcome::Done { rows: 0, notices: Vec::new() });
+        }
+        match call.result(rows, &session.pg.eval()) {
+            Ok(result) => {
+                running.call_result = Some(result);
+                let parameters = running.parameters.clone();
+                self.begin_query(below, id, &planned, &parameters);
+            }
+            Err(error) => self.fail_running(below, id, error),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+"""Transfers across shards stay atomic and durable while the cluster grows and shrinks under kills.
+
+`PHANTOM_SEED` draws other victims.
+"""
+
+import os
+import random
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from kit.availability import command
+from kit.bank import Books, Tellers, audit, open_bank
+from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster, session
+from kit.rebalancing import copies, run, wait_moved, wait_moving, wait_no_strays
+
+SEED = int(os.environ.get("PHANTOM_SEED", "1"))
+
+
+def bounce(node):
+    node.kill()
+    node.start()
+    node.wait_ready()
+
+
+def kill_inside_moves(cluster, draw, roles, *, asked):
+    """Kill and restart a node in each role, each time while a copy is being made."""
+    for role in roles:
+        move = draw.choice(wait_moving(asked))
+        if role == "target":
+            bounce(cluster.node(move["to"]))
+        elif role == "source":
+            bounce(cluster.node(move["from"] or "n1"))
+        else:
+            bounce(leader_of(cluster, SYSTEM_GROUP if role == "primary" else move["group"]))
+
+
+@pytest.mark.timeout(1_200)
+def test_one_node_grows_to_three_and_five_and_shrinks_to_three(tmp_path, record_property):
+    draw, books = random.Random(SEED), Books()
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        first = cluster.nodes[0]
+        open_bank(cluster, shards=32)
+
+        for roles in (("target", "source"), ("target", "leader", "primary")):
+            with Tellers(cluster, books):
+                for joiner in [cluster.add(wait=False) for _ in range(2)]:
+                    joiner.wait_ready()
+                kill_inside_moves(cluster, draw, roles, asked=first)
+                wait_moved(first, cluster.nodes)
+                books.wait_for(10)
+            audit(cluster.nodes, books)
+        with session(first) as db:
+            shares = copies(db, "accounts")
+        assert (len(shares), shares.total()) == (5, 96)
+        assert all(17 <= share <= 22 for share in shares.values()), shares
+
+        leaving, staying = cluster.nodes[:2], cluster.nodes[2:]
+        with Tellers(cluster, books), ThreadPoolExecutor(1) as thread:
+            removal = thread.submit(command, staying[0], "node", "remove", "n1", "--yes")
+            kill_inside_moves(cluster, draw, ("target", "source"), asked=staying[0])
+            assert removal.result().returncode == 0, removal.result().stderr
+            # The second node dies for good, in the middle of its drain.
+            run(staying[0], "node", "drain", "n2", "--no-wait")
+            wait_moving(staying[0])
+            leaving[1].kill()
+            run(staying[0], "node", "remove", "n2", "--yes")
+            books.wait_for(10, through=staying)
+        assert first.wait_stopped() == 0
+        audit(staying, books)
+        wait_no_strays(staying)
+        with session(staying[0]) as db:
+            assert copies(db, "accounts") == {node.pg.port: 32 for node in staying}
+
+        # The three that are left are a whole cluster: any two of them serve.
+        with Tellers(cluster, books):
+            staying[0].kill()
+            books.wait_for(10, through=staying[1:])
+        audit(staying[1:], books)
+    record_property("acknowledged", len(books.acknowledged))
+    record_property("sums", books.sums_read)
