@@ -6,7 +6,8 @@ arrives at `service`, and the packages below it import only downwards:
     clients   connections: login, pipelines, MULTI, pub/sub, INFO and CONFIG
     scripts   EVAL, in a Lua sandbox
     commands  commands on keys, one module for each type
-    store     tables, transactions, expiry and eviction
+    space     sweeping and eviction
+    store     tables and transactions
 
 This package knows SQL and control messages, never the Raft log.
 """

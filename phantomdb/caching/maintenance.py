@@ -7,11 +7,11 @@ all. During a partition there may be two, which is harmless.
 import trio
 
 from phantomdb.caching.peers import Peers, Values, integers, strings
-from phantomdb.caching.store.eviction import Evictor
+from phantomdb.caching.space.eviction import Evictor
+from phantomdb.caching.space.settings import Settings
+from phantomdb.caching.space.sweeper import Sweeper
 from phantomdb.caching.store.keyspace import Store
 from phantomdb.caching.store.sessions import Pool
-from phantomdb.caching.store.settings import Settings
-from phantomdb.caching.store.sweeper import Sweeper
 from phantomdb.caching.store.tables import HASH_BYTES
 from phantomdb.core.resp import Resp
 

@@ -176,3 +176,20 @@ def test_replies_can_be_muted_and_connections_killed(raw, cache):
     with pytest.raises(EOFError):
         raw.read()
     assert cache.command()["mset"]["step_count"] == 2
+
+
+def test_concurrent_clients_of_large_collections_lose_and_repeat_nothing(cache):
+    cache.rpush("jobs", *range(400))
+    cache.zadd("scores", dict.fromkeys(range(200), 0))
+
+    def work(worker):
+        popped = []
+        for number in range(8):
+            popped.append(cache.lpop("jobs") if worker % 2 else cache.rpop("jobs"))
+            cache.zincrby("scores", 1, 196 + number)
+        return popped
+
+    with ThreadPoolExecutor(12) as pool:
+        popped = [int(job) for jobs in pool.map(work, range(12)) for job in jobs]
+    assert sorted(popped) == [*range(48), *range(352, 400)]
+    assert (cache.zcount("scores", 12, 12), cache.zcard("scores")) == (8, 204)

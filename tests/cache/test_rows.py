@@ -9,6 +9,7 @@ from kit.certified import certified_cluster, made_certificates
 from kit.cluster import wait_until
 from kit.resp import Raw, client, login_role, memory_limit
 
+from phantomdb.caching.store.tables import SHARDS, shard_of
 from phantomdb.client.processes import free_ports
 from phantomdb.node.world import RealWorld
 
@@ -186,3 +187,22 @@ def test_dropped_tables_are_created_again(raw, db):
     raw.pipeline([["SELECT", 5], ["HSET", "h", "a", 1]])
     db.execute("DROP TABLE kv.keys5, kv.items5")
     assert (raw("GET", "h"), raw("HSET", "h", "a", 1)) == ("$-1", ":1")
+
+
+def test_batches_are_formed_by_the_real_shards(raw, db):
+    raw("MSET", *(part for number in range(100) for part in (b"\0%d" % number, 1)))
+    rows = db.execute(
+        "SELECT id, get_shard_id_for_distribution_column('kv.keys0', id) FROM kv.keys0"
+    )
+    assert len({(shard_of(row_id[8:]), shard) for row_id, shard in rows}) == SHARDS
+
+
+def test_a_key_that_sql_has_locked_delays_no_other_key(cache_node, raw, db):
+    locked, *others = [key for key in map(bytes, range(1, 60)) if shard_of(key) == 0]
+    raw("RPUSH", locked, 1)
+    with Raw(cache_node.resp.port) as waiting:
+        with db.transaction():
+            db.execute("SELECT FROM kv.keys0 FOR UPDATE")
+            waiting.send("RPUSH", locked, 2)
+            assert {raw("RPUSH", key, 1) for key in others} == {":1"}
+        assert waiting.read() == ":2"

@@ -17,7 +17,7 @@ from kit.cluster import running_cluster, session, wait_until
 from kit.gauges import metric
 from kit.resp import client, login_role, memory_limit
 
-from phantomdb.caching.store.settings import POLICIES
+from phantomdb.caching.space.settings import POLICIES
 
 pytestmark = pytest.mark.redis
 

@@ -9,7 +9,7 @@ def application(url: str) -> Celery:
     app = Celery("celery_tasks", broker=f"{url}/0", backend=f"{url}/1")
     app.conf.task_acks_late = True
 
-    @app.task(name="total")
+    @app.task(name="total", shared=False)
     def total(numbers):
         return sum(numbers)
 

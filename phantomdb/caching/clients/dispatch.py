@@ -12,7 +12,8 @@ from phantomdb.caching.limits import ARGUMENTS_MAX
 from phantomdb.caching.pacing import Slices
 from phantomdb.caching.replies import RESP2, Reply, ReplyError, from_sql, shown
 from phantomdb.caching.store.keyspace import Keyspace
-from phantomdb.caching.store.runner import BATCH_MAX, Job
+from phantomdb.caching.store.lanes import BATCH_MAX
+from phantomdb.caching.store.runner import Job
 from phantomdb.caching.store.tables import KEYS_ROLE, SCRIPTS_ROLE
 from phantomdb.caching.store.transaction import Access
 

@@ -1,10 +1,13 @@
 """Turns a client's commands on keys into jobs, and repeats a blocking one until it succeeds."""
 
+from functools import partial
+
 import trio
 
 from phantomdb.caching.clients.state import Client
 from phantomdb.caching.commands.arguments import timeout_s
 from phantomdb.caching.commands.execute import execute
+from phantomdb.caching.commands.prefetch import expected_fields
 from phantomdb.caching.commands.table import Args, Command
 from phantomdb.caching.replies import NULL_ARRAY, NullArray, Reply, ReplyError
 from phantomdb.caching.store.keyspace import Databases, Keyspace
@@ -20,7 +23,8 @@ def job_of(command: Command[Keyspace], words: Args, number: int) -> Job:
 
     reading = Access.SNAPSHOT if command.group == "scripting" else Access.READ
     keys = [(number, key) for key in command.keys(words)]
-    return Job(command.name, Access.WRITE if command.writes else reading, keys, run)
+    expects = partial(expected_fields, command.name, words)
+    return Job(command.name, Access.WRITE if command.writes else reading, keys, run, expects)
 
 
 async def run_alone(client: Client, job: Job) -> Reply:

@@ -15,9 +15,9 @@ from phantomdb.caching.limits import DATABASES, SCRIPT_S_MAX, VALUE_BYTES_MAX
 from phantomdb.caching.pacing import Slices
 from phantomdb.caching.patterns import matcher
 from phantomdb.caching.replies import OK, Members, Reply, ReplyError, Verbatim, shown
+from phantomdb.caching.space.settings import PARSERS
+from phantomdb.caching.space.usage import Usage, measure
 from phantomdb.caching.store.keyspace import Keyspace
-from phantomdb.caching.store.settings import PARSERS
-from phantomdb.caching.store.usage import Usage, measure
 
 TABLE = Table[Client]("server", NO_KEY)
 SCRIPT_TABLE = Table[Client]("scripting", NO_KEY)

@@ -26,7 +26,7 @@ from phantomdb.caching.commands.table import (
 )
 from phantomdb.caching.pacing import Slices
 from phantomdb.caching.replies import NULL_ARRAY, OK, Reply, ReplyError
-from phantomdb.caching.store.entry import POINTS_MAX
+from phantomdb.caching.store.entry import POINTS_MAX, Entry
 from phantomdb.caching.store.keyspace import Keyspace
 from phantomdb.caching.store.tables import Kind
 
@@ -34,6 +34,11 @@ TABLE = Table[Keyspace]("list")
 _ENDS = (b"left", b"right")
 #: Added to positions, so that negative ones sort first.
 _MIDDLE = 1 << 63
+
+
+def field_at(entry: Entry, index: int) -> bytes:
+    """Return the field of a list's element."""
+    return (_MIDDLE + entry.head + index).to_bytes(8)
 
 
 class _List:
@@ -85,7 +90,7 @@ class _List:
             await self.push(new[kept_left:], left=False)
 
     def _field(self, index: int) -> bytes:
-        return (_MIDDLE + self._entry.head + index).to_bytes(8)
+        return field_at(self._entry, index)
 
 
 def _is_left(word: bytes) -> bool:

@@ -99,6 +99,10 @@ class Items:
         self._known: dict[bytes, bytes] = cbor2.loads(entry.value) if entry.value else {}
         #: The fields of a large collection that are not written yet.
         self._changed: dict[bytes, None] = {}
+        #: The fields of a large collection that were looked for, whether or not they exist.
+        self._sought: set[bytes] = set()
+        #: The last scan's arguments and result. A batch often repeats one, such as a top ten.
+        self._scanned: tuple[object, list[Item]] | None = None
         #: The bytes that were put since the last flush.
         self.written_bytes = 0
 
@@ -119,11 +123,12 @@ class Items:
         """Return the values of fields."""
         known = self._known
         if not self.is_inline:
-            missing = [it for it in fields if it not in known and it not in self._changed]
+            missing = [it for it in fields if it not in known and it not in self._sought]
             select = f"SELECT field, value FROM {self.table}"
             async for some in Slices(missing, self._page_size()):
                 for result in await self._read(self._by_field(select, some)):
                     known.update(cast("list[Item]", result.rows))
+                self._sought.update(some)
         return [known.get(field) for field in fields]
 
     def put(self, field: bytes, value: bytes) -> bool:
@@ -174,6 +179,17 @@ class Items:
         if self.is_inline:
             within = (item for item in self._known.items() if start <= item[0] < stop)
             return sorted(within, reverse=reverse)[offset : offset + limit]
+        arguments = (start, stop, reverse, offset, limit)
+        if self._scanned is None or self._scanned[0] != arguments:
+            self._scanned = (
+                arguments,
+                await self._scan_table(start, stop, offset, limit, reverse=reverse),
+            )
+        return self._scanned[1].copy()
+
+    async def _scan_table(
+        self, start: bytes, stop: bytes, offset: int, limit: int, *, reverse: bool
+    ) -> list[Item]:
         text = (
             f"SELECT field, value FROM {self.table} WHERE {_RANGE} "
             f"ORDER BY field {'DESC' if reverse else 'ASC'} LIMIT $5 OFFSET $6"
@@ -245,8 +261,10 @@ class Items:
 
     def _mark(self, field: bytes) -> None:
         self.entry.is_changed = True
+        self._scanned = None
         if not self.is_inline:
             self._changed[field] = None
+            self._sought.add(field)
 
     def _fits_inline(self) -> bool:
         return self.entry.count <= INLINE_ITEMS_MAX and self.entry.items_bytes <= INLINE_BYTES_MAX

@@ -241,9 +241,11 @@ class Keyspace:
             return [
                 (f"{insert} {values_list(len(it), 1, '0, ')} {lock}", it) for it in in_chunks(ids)
             ]
-        if len(ids) == 1:
-            return [(f"SELECT {_READ} FROM {self.table} WHERE id = $1", ids)]
-        return [(f"SELECT {_READ} FROM {self.table} WHERE id = ANY($1)", [ids])]
+        # One statement is one snapshot. Repeats fill its list up to a power of two.
+        padded = ids + ids[-1:] * ((1 << (len(ids) - 1).bit_length()) - len(ids))
+        return [
+            (f"SELECT {_READ} FROM {self.table} WHERE id IN {values_list(1, len(padded))}", padded)
+        ]
 
     def _fill(self, entry: Entry, row: _Row) -> None:
         _, kind, value, expires, version, generation, count, size_bytes, head, now_ms = row

@@ -1,14 +1,15 @@
 """Runs jobs in transactions, and repeats those that provably had no effect.
 
-Jobs that start with the same key would queue for its lock, each for a round of consensus. They wait
-here instead, and then share one transaction. So do the consecutive commands of a pipeline.
+Round trips and commits cost more than commands, so jobs share transactions. Those on one key join
+the lane of its shard. If that batch meets a held lock or a bad statement, each of its jobs falls
+back to the lane of its own first key, where jobs on several keys start.
 
 An unknown outcome is never repeated: INCR would count twice.
 """
 
-from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from functools import partial
 
 import trio
 
@@ -16,19 +17,23 @@ from phantomdb.base.errors import PhantomError, UnknownOutcome
 from phantomdb.caching.limits import KEY_BYTES_MAX
 from phantomdb.caching.pacing import Slices
 from phantomdb.caching.replies import Reply, ReplyError, from_sql
+from phantomdb.caching.store.entry import Entry
 from phantomdb.caching.store.keyspace import Databases, Store
+from phantomdb.caching.store.lanes import Lanes
 from phantomdb.caching.store.sessions import Pool
+from phantomdb.caching.store.tables import shard_of
 from phantomdb.caching.store.transaction import Access, Restart, Transaction, is_own_fault
 from phantomdb.core import Node
 
 #: A database's number and a key.
 Key = tuple[int, bytes]
 
-#: The jobs of one transaction.
-BATCH_MAX = 128
+#: How long a batch of unrelated keys waits for a lock, before each key goes on alone.
+SHARED_LOCK_TIMEOUT_MS = 100
 #: How long conflicts are retried.
 RETRY_S = 10.0
 _PAUSE_S_MAX = 0.1
+_LOCK_TIMEOUT = "55P03"
 _CONFLICTS = ("40001", "40P01")
 #: A table or the schema was dropped.
 _DROPPED = ("42P01", "3F000")
@@ -43,14 +48,9 @@ class Job:
     #: The keys that are loaded first. `run` may load more.
     keys: Sequence[Key]
     run: Callable[[Databases], Awaitable[Reply]]
+    #: Predicts the fields that `run` reads of its first key, given the earlier jobs on that key.
+    expects: Callable[[Entry, int], list[bytes]] | None = None
     reply: Reply = None
-
-
-@dataclass(slots=True, eq=False)
-class _Waiter:
-    jobs: Sequence[Job]
-    woken: trio.Event = field(default_factory=trio.Event)
-    is_done: bool = False
 
 
 class Runner:
@@ -59,67 +59,60 @@ class Runner:
     def __init__(self, node: Node, store: Store) -> None:
         self._node = node
         self._store = store
-        self._pools: dict[str, Pool] = {}
-        #: The jobs that wait for a running transaction with the same role, access and first key.
-        self._lanes: dict[tuple[str, Access, Key], deque[_Waiter]] = {}
+        #: By role and lock timeout.
+        self._pools: dict[tuple[str, int], Pool] = {}
+        self._lanes = Lanes[Job]()
 
     async def run(self, role: str, jobs: Sequence[Job]) -> None:
         """Run jobs in order, and set their replies. Only shutdown may cancel this."""
         access = next((it.access for it in jobs if it.access is Access.WRITE), jobs[0].access)
-        if not jobs[0].keys:
-            await self._settle(role, access, jobs)
-            return
-        name = (role, access, jobs[0].keys[0])
-        if name in self._lanes:
-            waiter = _Waiter(jobs)
-            self._lanes[name].append(waiter)
-            await waiter.woken.wait()
-            if waiter.is_done:
+        keys = jobs[0].keys
+        if len(jobs) == len(keys) == 1 and not self._store.bindings.is_bound(*keys[0]):
+            [(number, key)] = keys
+            shared = partial(self._try, self._pool(role, SHARED_LOCK_TIMEOUT_MS), access)
+            if await self._lanes.run((role, access, number, shard_of(key)), jobs, shared):
                 return
-        lane = self._lanes.setdefault(name, deque())
-        batch, served = list(jobs), []
-        while lane and len(batch) + len(lane[0].jobs) <= BATCH_MAX:
-            served.append(lane.popleft())
-            batch += served[-1].jobs
-        try:
-            await self._settle(role, access, batch)
-        except Exception:
-            self._fail(batch, UnknownOutcome("internal error; see the node's log"))
-            raise
-        finally:
-            for waiter in served:
-                waiter.is_done = True
-                waiter.woken.set()
-            if lane:
-                lane.popleft().woken.set()
-            else:
-                del self._lanes[name]
+        settle = partial(self._settle, self._pool(role, 0), access)
+        await (self._lanes.run((role, access, keys[0]), jobs, settle) if keys else settle(jobs))
 
     def close_sessions(self, role: str) -> None:
         """Close the idle sessions of a role that no longer exists."""
-        if pool := self._pools.pop(role, None):
-            pool.close()
+        for name in [name for name in self._pools if name[0] == role]:
+            self._pools.pop(name).close()
 
-    async def _settle(self, role: str, access: Access, jobs: Sequence[Job]) -> None:
+    def _pool(self, role: str, lock_timeout_ms: int) -> Pool:
+        if (role, lock_timeout_ms) not in self._pools:
+            self._pools[role, lock_timeout_ms] = Pool(self._node, role, lock_timeout_ms)
+        return self._pools[role, lock_timeout_ms]
+
+    async def _settle(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> bool:
+        if not await self._try(pool, access, jobs):
+            for job in jobs:
+                await self._try(pool, job.access, [job])
+        return True
+
+    async def _try(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> bool:
+        """Set the replies of jobs. Return false, with no effect, if some may succeed apart."""
         try:
-            await self._retry(role, access, jobs)
+            await self._retry(pool, access, jobs)
         except PhantomError as error:
-            if len(jobs) > 1 and is_own_fault(error):
-                for job in jobs:
-                    await self._settle(role, job.access, [job])
-            else:
-                self._fail(jobs, error)
+            self._fail(jobs, error)
+            return error.sqlstate != _LOCK_TIMEOUT and not (len(jobs) > 1 and is_own_fault(error))
+        except Exception:
+            self._fail(jobs, UnknownOutcome("internal error; see the node's log"))
+            raise
+        return True
 
     def _fail(self, jobs: Sequence[Job], error: PhantomError) -> None:
         for job in jobs:
             self._store.counts.unknown_outcomes += isinstance(error, UnknownOutcome)
             job.reply = from_sql(error, job.name)
 
-    async def _retry(self, role: str, access: Access, jobs: Sequence[Job]) -> None:
+    async def _retry(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> None:
         deadline, pause_s, has_looked = trio.current_time() + RETRY_S, 0.001, False
         while True:
             try:
-                await self._attempt(role, access, jobs)
+                await self._attempt(pool, access, jobs)
             except Restart as restart:
                 access = restart.access
             except PhantomError as error:
@@ -134,16 +127,15 @@ class Runner:
             else:
                 return
 
-    async def _attempt(self, role: str, access: Access, jobs: Sequence[Job]) -> None:
-        if role not in self._pools:
-            self._pools[role] = Pool(self._node, role)
-        pool = self._pools[role]
+    async def _attempt(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> None:
         session = await pool.take()
         transaction = Transaction(session, access)
         try:
             databases = Databases(self._store, transaction)
             for number, keys in sorted((await self._stored_keys(jobs)).items()):
                 await databases[number].load(keys)
+            if len(jobs) > 1:
+                await _prefetch(databases, jobs)
             async for some in Slices(jobs, 32):
                 for job in some:
                     try:
@@ -166,3 +158,18 @@ class Runner:
                 if len(key) <= KEY_BYTES_MAX and not is_bound(number, key):
                     by_database.setdefault(number, []).append(key)
         return by_database
+
+
+async def _prefetch(databases: Databases, jobs: Sequence[Job]) -> None:
+    """Read at once the items that jobs would read one by one from large collections."""
+    expected: dict[Key, list[list[bytes]]] = {}
+    for job in jobs:
+        if job.expects and job.keys:
+            number, key = job.keys[0]
+            entry = databases[number].entries.get(key)
+            if entry is not None and entry.generation is not None:
+                earlier = expected.setdefault((number, key), [])
+                earlier.append(job.expects(entry, len(earlier)))
+    for (number, key), fields in expected.items():
+        db = databases[number]
+        await db.items(key, db[key].kind).get_many([it for of_job in fields for it in of_job])

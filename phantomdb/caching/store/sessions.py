@@ -15,7 +15,8 @@ SESSIONS_MAX = 32
 class Pool:
     """The sessions of one role; `""` is the bootstrap superuser."""
 
-    def __init__(self, node: Node, role: str) -> None:
+    def __init__(self, node: Node, role: str, lock_timeout_ms: int = 0) -> None:
+        self._lock_timeout_ms = lock_timeout_ms
         self._node = node
         self._role = role
         self._idle: list[SqlSession] = []
@@ -31,10 +32,19 @@ class Pool:
             while self._idle:
                 if not (session := self._idle.pop()).is_closed:
                     return session
-            return await self._node.connect(self._role)
+            return await self._open()
         except BaseException:
             self._free.release()
             raise
+
+    async def _open(self) -> SqlSession:
+        session = await self._node.connect(self._role)
+        try:
+            await session.execute(f"SET lock_timeout = {self._lock_timeout_ms}")
+        except BaseException:
+            session.close()
+            raise
+        return session
 
     def give_back(self, session: SqlSession) -> None:
         """Return a session to the pool. An open transaction is rolled back."""

@@ -19,6 +19,7 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.caching.limits import DATABASES
 from phantomdb.caching.store.sessions import Pool, text_rows
+from phantomdb.core.resp import kv_id
 from phantomdb.core.sql import Statement
 
 _T = TypeVar("_T")
@@ -136,10 +137,16 @@ def _definitions(number: int) -> list[str]:
     ]
 
 
+def shard_of(key: bytes) -> int:
+    """Return the shard of a key's rows, by the core's rule. Only speed depends on this."""
+    encoded = b"\x01%b\x00\x00" % kv_id(key).replace(b"\x00", b"\x00\xff")
+    return kv_id(encoded)[0] * SHARDS >> 8
+
+
 def in_chunks(rows: Sequence[_T]) -> Iterator[Sequence[_T]]:
     """Split rows for multi-row statements. Few sizes occur, so few texts are prepared."""
     start = 0
-    for size in (128, 16, 4, 1):
+    for size in (128, 64, 32, 16, 8, 4, 2, 1):
         while len(rows) - start >= size:
             yield rows[start : start + size]
             start += size

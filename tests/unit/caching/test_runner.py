@@ -27,6 +27,9 @@ class Database:
     async def connect(self, _role):
         return self
 
+    async def execute(self, _text):
+        pass
+
     async def execute_many(self, _statements):
         await trio.sleep(1)
         self.commits += 1

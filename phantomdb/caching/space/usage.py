@@ -40,7 +40,7 @@ async def measure(pool: Pool, number: int, large_bytes: int | None = None) -> Us
         "SELECT count(*), count(expires), "
         "coalesce(avg(expires - phantom.clock()), 0)::int8, "
         f"coalesce(sum({SIZE}), 0)::int8, "
-        "coalesce(sum(bytes) FILTER (WHERE generation IS NOT NULL), 0)::int8 "
+        f"coalesce(sum({SIZE}) FILTER (WHERE generation IS NOT NULL), 0)::int8 "
         f"FROM kv.keys{number} WHERE id < $1 AND {LIVE}"
     )
     [[keys, expiring, ttl_ms, size, large]] = integer_rows(await pool.query(text, end or LAST_ID))

@@ -8,9 +8,9 @@ from typing import cast
 
 import trio
 
+from phantomdb.caching.space.usage import LAST_ID, SIZE, id_after
 from phantomdb.caching.store.keyspace import Counts
 from phantomdb.caching.store.sessions import Pool, byte_rows, integer_rows
-from phantomdb.caching.store.usage import LAST_ID, id_after
 
 #: The rows of one statement.
 STEP_ROWS = 2_000
@@ -45,7 +45,7 @@ class Sweeper:
         """Delete the items that belong to no live key, skipping from collection to collection."""
         first = f"SELECT id, generation FROM kv.items{number} WHERE"
         order = "ORDER BY id, generation LIMIT 1"
-        owner = f"SELECT bytes FROM kv.keys{number} WHERE id = $1 AND generation = $2"
+        owner = f"SELECT {SIZE} FROM kv.keys{number} WHERE id = $1 AND generation = $2"
         row_id, generation, total_bytes = b"", 0, 0
         while True:
             began = trio.current_time()

@@ -80,7 +80,12 @@ class Settings:
     async def read(self) -> None:
         """Refresh the copy."""
         await self._tables.ensure_shared()
-        self.adopt(dict(text_rows(await self._pool.query("SELECT name, value FROM kv.settings"))))
+        while True:
+            before = self.values
+            rows = text_rows(await self._pool.query("SELECT name, value FROM kv.settings"))
+            if self.values is before:  # Otherwise newer values may have arrived meanwhile.
+                self.adopt(dict(rows))
+                return
 
     def adopt(self, values: Mapping[str, str]) -> None:
         """Replace the copy. A value that SQL or a newer release has made invalid is ignored."""

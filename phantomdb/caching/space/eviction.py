@@ -9,11 +9,11 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import cast
 
+from phantomdb.caching.space.settings import MemoryLimit
+from phantomdb.caching.space.usage import SIZE, measure
 from phantomdb.caching.store.keyspace import Store
 from phantomdb.caching.store.sessions import Pool
-from phantomdb.caching.store.settings import MemoryLimit
 from phantomdb.caching.store.tables import HASH_BYTES, LIVE
-from phantomdb.caching.store.usage import SIZE, measure
 
 #: For row IDs, the milliseconds since their last use and their logarithmic frequency.
 Uses = Callable[[list[bytes]], Awaitable[list[tuple[int, int]]]]
@@ -43,8 +43,10 @@ def victims(sample: Sequence[Candidate], limit: MemoryLimit, excess_bytes: int) 
         "ttl": lambda it: (it.expires or 0,),
         "random": lambda it: (it.version,),
     }[limit.policy.partition("-")[2]]
+    # Far beyond the limit, catching up with the writers matters more than the best choice.
+    samples = min(limit.samples, 2) if excess_bytes > limit.size_bytes else limit.samples
     chosen: list[Candidate] = []
-    for candidate in sorted(sample, key=badness)[: max(1, len(sample) // limit.samples)]:
+    for candidate in sorted(sample, key=badness)[: max(1, len(sample) // samples)]:
         if excess_bytes <= 0:
             break
         chosen.append(candidate)
