@@ -1,0 +1,84 @@
+"""GET and SET beside Redis 7 with `appendfsync always`, by redis-benchmark.
+
+    PHANTOMDB_BENCH_REQUESTS=200000 pytest -s bench/suites/test_cache_shortcut.py
+
+There are 50 clients, values of 64 bytes, and 100,000 keys, which all exist. The targets for one node
+are 0.9x for GET, 0.5x for GET in pipelines of 16, and 0.6x for SET. Three nodes keep three copies,
+and the clients connect to one of them, which leads about a third of the shards.
+`PHANTOMDB_BENCH_NODES=1` leaves them out.
+"""
+
+import os
+import random
+import subprocess
+from contextlib import ExitStack
+
+import pytest
+from kit.cluster import running_cluster
+from kit.cpu import used_s
+from kit.endpoints import ROUNDS
+from kit.resp import Raw, redis_server
+from kit.table import Cell, figures, row
+
+REQUESTS = int(os.environ.get("PHANTOMDB_BENCH_REQUESTS", "200000"))
+NODES = int(os.environ.get("PHANTOMDB_BENCH_NODES", "3"))
+KEYS = min(100_000, REQUESTS)
+PEER = "Redis 7"
+#: redis-benchmark's test, the depth of its pipelines, and the requests as a multiple of `REQUESTS`.
+CASES = {
+    "GET": ("get", 1, 1),
+    "GET, pipelines of 16": ("get", 16, 4),
+    "SET": ("set", 1, 0.5),
+    "SET, pipelines of 16": ("set", 16, 0.5),
+}
+
+
+def fill(port):
+    with Raw(port) as raw:
+        for first in range(0, KEYS, 50):
+            pairs = ((f"key:{number:012}", "x" * 64) for number in range(first, first + 50))
+            assert raw("MSET", *(word for pair in pairs for word in pair)) == "+OK"
+
+
+@pytest.fixture(scope="module")
+def servers(tmp_path_factory):
+    """Give each server's port and processes."""
+    with ExitStack() as stack:
+        durable = ("--appendonly", "yes", "--appendfsync", "always")
+        peer = stack.enter_context(redis_server(tmp_path_factory.mktemp("redis"), *durable))
+        found = {PEER: (peer.port, [peer.pid])}
+        for name, count in {"one node": 1, "three nodes": 3}.items():
+            if count <= NODES:
+                directory = tmp_path_factory.mktemp("nodes")
+                cluster = running_cluster(directory, nodes=count, serves_resp=True)
+                nodes = stack.enter_context(cluster).nodes
+                found[name] = (nodes[0].resp.port, [node.pid for node in nodes])
+        for port, _ in found.values():
+            fill(port)
+        yield found
+
+
+def take(port, pids, test, depth, share):
+    """Return the commands per second, and the server's microseconds of processor time for each."""
+    requests = int(REQUESTS * share)
+    options = f"-p {port} -c 50 -d 64 -r {KEYS} -n {requests} -P {depth} -t {test} --csv"
+    before = used_s(pids)
+    # redis-benchmark fails at the first error reply.
+    out = subprocess.check_output(["redis-benchmark", *options.split()], text=True, timeout=600)
+    return float(out.splitlines()[-1].split('","')[1]), (used_s(pids) - before) / requests * 1e6
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_commands_of_the_shortcut(benchmark, servers, case):
+    taken = {name: [] for name in servers}
+
+    def one_round():
+        for name in random.sample(list(servers), len(servers)):
+            taken[name].append(take(*servers[name], *CASES[case]))
+
+    benchmark.pedantic(one_round, rounds=ROUNDS, iterations=1)
+    cells = {name: Cell(*zip(*rounds, strict=True)) for name, rounds in taken.items()}
+    benchmark.extra_info.update(figures(PEER, cells))
+    print(f"\n{row(case, PEER, cells)}")
+    for name, cell in cells.items():
+        print(f"  {name}: {cell.spread} a second, {cell.cpu:.1f} us")
