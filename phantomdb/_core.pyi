@@ -1,6 +1,6 @@
 """The Rust extension. Reached through `phantomdb.core` only."""
 
-from typing import final
+from typing import Self, final
 
 __all__ = [
     "FEATURES",
@@ -9,9 +9,11 @@ __all__ = [
     "CoreError",
     "NodeCore",
     "Reactor",
+    "Resp",
     "Security",
     "check_setting",
     "is_password",
+    "kv_id",
 ]
 
 #: The version of the wheel.
@@ -279,10 +281,11 @@ class Reactor:
         Raises `CoreError` 58030 if the disk has not responded after `patience_s` seconds.
         """
 
+@final
 class Resp:
     """The Redis listener of a reactor. `phantomdb.core.resp.Resp` describes the methods."""
 
-    def __init__(self, reactor: Reactor) -> None: ...
+    def __new__(cls, reactor: Reactor) -> Self: ...
     def reply(self, conn: int, data: bytes, mode: tuple[str | None, int, int, bool]) -> None: ...
     def send(self, conn: int, data: bytes) -> None: ...
     def push(self, conns: list[int], data: bytes) -> None: ...

@@ -2,7 +2,7 @@
 
     PHANTOMDB_BENCH_REQUESTS=200000 pytest -s bench/suites/test_cache_shortcut.py
 
-There are 50 clients, values of 64 bytes, and 100,000 keys, which all exist. The targets for one node
+There are 50 clients, values of 64 bytes, and 100,000 keys, which all exist. One node's targets
 are 0.9x for GET, 0.5x for GET in pipelines of 16, and 0.6x for SET. Three nodes keep three copies,
 and the clients connect to one of them, which leads about a third of the shards.
 `PHANTOMDB_BENCH_NODES=1` leaves them out.
