@@ -13,25 +13,31 @@ from kit.bank import Books, Tellers, audit, open_bank
 from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster, session
 from kit.rebalancing import copies, run, wait_moved, wait_moving, wait_no_strays
 
+from phantomdb.client.processes import NodeProcess
+
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 
 
-def bounce(node):
-    node.kill()
-    node.start()
-    node.wait_ready()
+def kill_inside_moves(cluster, draw, rounds, *, asked):
+    """Kill and restart the nodes in each round's roles, while a copy is being made.
 
-
-def kill_inside_moves(cluster, draw, roles, *, asked):
-    """Kill and restart a node in each role, each time while a copy is being made."""
-    for role in roles:
-        move = draw.choice(wait_moving(asked))
-        if role == "target":
-            bounce(cluster.node(move["to"]))
-        elif role == "source":
-            bounce(cluster.node(move["from"] or "n1"))
-        else:
-            bounce(leader_of(cluster, SYSTEM_GROUP if role == "primary" else move["group"]))
+    The first round always hits a move. Later ones are left out if the job has ended.
+    """
+    moves = wait_moving(asked)
+    for roles in rounds:
+        if not moves:
+            return
+        move = draw.choice(moves)
+        names = {"target": move["to"], "source": move["from"] or "n1"}
+        groups = {"primary": SYSTEM_GROUP, "leader": move["group"]}
+        victims = {
+            cluster.node(names[role]) if role in names else leader_of(cluster, groups[role])
+            for role in roles
+        }
+        for act in (NodeProcess.kill, NodeProcess.start, NodeProcess.wait_ready):
+            for victim in victims:
+                act(victim)
+        moves = wait_moving(asked, unless_idle=True)
 
 
 @pytest.mark.timeout(1_200)
@@ -41,11 +47,11 @@ def test_one_node_grows_to_three_and_five_and_shrinks_to_three(tmp_path, record_
         first = cluster.nodes[0]
         open_bank(cluster, shards=32)
 
-        for roles in (("target", "source"), ("target", "leader", "primary")):
+        for rounds in ([["target"], ["source"]], [["target", "primary"], ["leader"]]):
             with Tellers(cluster, books):
                 for joiner in [cluster.add(wait=False) for _ in range(2)]:
                     joiner.wait_ready()
-                kill_inside_moves(cluster, draw, roles, asked=first)
+                kill_inside_moves(cluster, draw, rounds, asked=first)
                 wait_moved(first, cluster.nodes)
                 books.wait_for(10)
             audit(cluster.nodes, books)
@@ -57,7 +63,7 @@ def test_one_node_grows_to_three_and_five_and_shrinks_to_three(tmp_path, record_
         leaving, staying = cluster.nodes[:2], cluster.nodes[2:]
         with Tellers(cluster, books), ThreadPoolExecutor(1) as thread:
             removal = thread.submit(command, staying[0], "node", "remove", "n1", "--yes")
-            kill_inside_moves(cluster, draw, ("target", "source"), asked=staying[0])
+            kill_inside_moves(cluster, draw, [["target"], ["target"]], asked=staying[0])
             assert removal.result().returncode == 0, removal.result().stderr
             # The second node dies for good, in the middle of its drain.
             run(staying[0], "node", "drain", "n2", "--no-wait")

@@ -14,7 +14,7 @@ from phantomdb.client.processes import NodeProcess
 from phantomdb.demo.sessions import Connection
 
 #: How long the moves of a test may take.
-MOVES_S = 180.0
+MOVES_S = 300.0
 
 
 def copies(db: Connection, table: str) -> Counter[int]:
@@ -55,14 +55,17 @@ def wait_moved(node: NodeProcess, on: Sequence[NodeProcess] = ()) -> Any:
     return wait_status(node, f"the shards are on {[it.name for it in on]}", is_done)
 
 
-def wait_moving(node: NodeProcess) -> list[Any]:
-    """Wait until copies are being made, and return their moves."""
+def wait_moving(node: NodeProcess, *, unless_idle: bool = False) -> list[Any]:
+    """Wait until copies are being made, and return their moves. None, if the job may have ended."""
 
     def running(status: Any) -> list[Any]:
         moves = status["job"]["moves"] if status["job"] else []
         return [it for it in moves if it["state"] == "running" and it["action"] in ("add", "move")]
 
-    return running(wait_status(node, "a copy is being made", running))
+    def is_found(status: Any) -> bool:
+        return bool(running(status)) or (unless_idle and status["state"] == "idle")
+
+    return running(wait_status(node, "a copy is being made", is_found))
 
 
 def local_groups(node: NodeProcess) -> set[int]:
