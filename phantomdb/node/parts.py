@@ -81,16 +81,7 @@ class Parts:
         )
         self._transactions = TransactionService(node)
         self._snapshots = Snapshots(node, lambda: self.links.connected)
-        first = NodeReport(
-            "starting",
-            software,
-            position=0,
-            has_caught_up=False,
-            lag_bytes=0,
-            lag_ms=0,
-            read_port=read_port,
-            tags=dict(settings.tags),
-        )
+        first = _first_report(software, read_port, settings)
         roster = self.roster = Roster(node, disks, self.links, first)
         self.configured = Configured(node)
         self.switcher = Switcher(node, roster, self.configured)
@@ -190,3 +181,16 @@ class Parts:
     def _transfer_targets(self, groups: list[int]) -> dict[int, int]:
         preferred = self.shards.transfer_targets(groups)
         return dict.fromkeys(groups, self.switcher.transfer_target()) | preferred
+
+
+def _first_report(software: str, read_port: int, settings: NodeSettings) -> NodeReport:
+    return NodeReport(
+        "starting",
+        software,
+        position=0,
+        has_caught_up=False,
+        lag_bytes=0,
+        lag_ms=0,
+        read_port=read_port,
+        tags=dict(settings.tags),
+    )

@@ -25,7 +25,7 @@ from phantomdb.sharding.reconciler import Reconciler
 IDLE_S = 5.0
 WATCH_S = 0.5
 #: The interval while a group is changing. It grows up to `WATCH_S` while nothing happens.
-BUSY_S = 0.02
+BUSY_S = 0.05
 #: How long a starting node waits for the shards' leaders. A dead shard must not keep it down.
 LEADERS_WAIT_S = 5.0
 

@@ -4,7 +4,7 @@ The answers are this node's view. Conditions and members are up to half a second
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
 import trio
@@ -12,7 +12,7 @@ import trio
 from phantomdb.catalog.keys import DECISIONS, ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.cluster.availability.configuration import Configured
 from phantomdb.cluster.availability.roster import AWAY, Roster
-from phantomdb.cluster.journal import Entry, Journal
+from phantomdb.cluster.journal import Journal
 from phantomdb.cluster.links import Links
 from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.nodes import NodeEntry, NodeState
@@ -146,7 +146,9 @@ class Survey:
             self.excused(),
         )
 
-    async def commit(self, rows: Sequence[RowWrite], decision: Entry | None = None) -> None:
+    async def commit(
+        self, rows: Sequence[RowWrite], decision: Mapping[str, object] | None = None
+    ) -> None:
         """Write rows and their decision, and read them back. Raises as `Node.write_rows` does."""
         recorded = await Journal(self.node, DECISIONS).writes(decision) if decision else []
         await self.node.write_rows(SYSTEM_GROUP, [*rows, *recorded])

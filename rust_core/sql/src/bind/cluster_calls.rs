@@ -66,7 +66,7 @@ impl Binder<'_> {
         let (name, value) = match alter.setstmt.as_ref().map(bind_set).transpose()? {
             Some(Utility::Set { name, value, .. }) => (Some(name), value),
             Some(Utility::Reset(name)) => (name, None),
-            _ => return Err(Error::unsupported("this form of ALTER SYSTEM")),
+            _ => return Err(Error::unsupported("ALTER SYSTEM without SET or RESET")),
         };
         let text = |text: Option<String>| {
             Expr::constant(text.as_deref().map_or(Datum::Null, Datum::text), TypeId::TEXT)

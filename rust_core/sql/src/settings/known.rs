@@ -1,5 +1,7 @@
 //! The table of supported settings, and the names of PostgreSQL's other settings.
 
+use phantom_base::{Error, Result, sqlstate};
+
 use super::freshness::{FOLLOWER_READS, READ_STALENESS, READ_STALENESS_DEFAULT, SESSION_TOKEN};
 use super::networks::LOGIN_FROM;
 
@@ -79,6 +81,20 @@ const SHARD_COPIES: &str = "phantom.shard_copies";
 pub const REPAIR_AFTER: &str = "phantom.repair_after";
 
 impl super::Settings {
+    /// Sets one; `None` is its default.
+    ///
+    /// # Errors
+    /// `42704` unknown name, `22023` bad value, `55P02` fixed, `0A000` a value that would have to
+    /// change answers in a way that this release does not.
+    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
+        if name.eq_ignore_ascii_case(REPAIR_AFTER) {
+            let message = format!("parameter \"{REPAIR_AFTER}\" belongs to the cluster");
+            return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
+                .with_hint("Use ALTER SYSTEM SET."));
+        }
+        self.set_any(name, value)
+    }
+
     /// The value of `phantom.shard_copies`.
     pub fn shard_copies(&self) -> u32 {
         let count = self.show(SHARD_COPIES).ok().and_then(|count| count.parse().ok());

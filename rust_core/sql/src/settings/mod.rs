@@ -179,20 +179,7 @@ impl Settings {
             .collect()
     }
 
-    /// Sets one; `None` is its default.
-    ///
-    /// # Errors
-    /// `42704` unknown name, `22023` bad value, `55P02` fixed, `0A000` a value that would have to
-    /// change answers in a way that this release does not.
-    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
-        if name.eq_ignore_ascii_case(REPAIR_AFTER) {
-            let message = format!("parameter \"{REPAIR_AFTER}\" belongs to the cluster");
-            return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
-                .with_hint("Use ALTER SYSTEM SET."));
-        }
-        self.set_any(name, value)
-    }
-
+    /// Like `set`, but also for the settings that only the cluster may change.
     fn set_any(&mut self, name: &str, value: Option<&str>) -> Result<()> {
         let lower = name.to_ascii_lowercase();
         let Some(known) = find(&lower) else {
