@@ -114,15 +114,22 @@ class Snapshots:
 
     async def run(self) -> None:
         """Install and send snapshots until cancelled."""
-        async with trio.open_nursery() as self._nursery:
-            while True:
-                for group in self._node.status():
-                    if group.too_far_behind and group.id not in self._healing:
-                        self._healing.add(group.id)
-                        self._nursery.start_soon(self._heal, group.id)
-                with trio.move_on_after(LOOK_S):
-                    await self._is_due.wait()
-                    self._is_due = trio.Event()
+        try:
+            async with trio.open_nursery() as nursery:
+                self._nursery = nursery
+                await self._watch(nursery)
+        finally:
+            self._nursery = None
+
+    async def _watch(self, nursery: trio.Nursery) -> None:
+        while True:
+            for group in self._node.status():
+                if group.too_far_behind and group.id not in self._healing:
+                    self._healing.add(group.id)
+                    nursery.start_soon(self._heal, group.id)
+            with trio.move_on_after(LOOK_S):
+                await self._is_due.wait()
+                self._is_due = trio.Event()
 
     # The receiver.
 

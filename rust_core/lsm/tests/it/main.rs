@@ -6,6 +6,7 @@ mod commands;
 mod crash;
 mod faults;
 mod oracle;
+mod purge;
 mod rot;
 mod same;
 mod threads;

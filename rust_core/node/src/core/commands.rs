@@ -182,8 +182,15 @@ impl NodeCore {
     /// Opens a session of the given protocol for a client at address `from`.
     ///
     /// # Errors
-    /// `53300` beyond the limit.
+    /// `53300` beyond the limit, `57P03` while the node lacks the catalog and so the roles.
     pub fn open_session(&mut self, protocol: Protocol, from: &str) -> Result<SessionId, Error> {
+        if self.replication.is_installing_catalog() {
+            let message = "the node is installing a snapshot of the catalog";
+            let error = Error::new(phantom_base::sqlstate::CANNOT_CONNECT_NOW, message);
+            return Err(
+                error.with_hint("Connect to another node, or wait until this one is ready.")
+            );
+        }
         let secret = (self.random.next_u64() >> 32) as u32;
         self.sessions.open(protocol, from, secret)
     }

@@ -1,17 +1,21 @@
-//! Groups that are made and removed while nodes run.
+//! Groups that are made and dropped while nodes run.
 
-use phantom_base::{GroupId, NodeId, ReplicaId};
-use phantom_node::replication::{Mark, Refused};
-use phantom_raft::Member;
+use phantom_base::{GroupId, NodeId};
+use phantom_node::replication::{Mark, Refused, Replication};
+use phantom_raft::{Members, Step};
 use phantom_vfs::Crash;
 
 use crate::rules::{leader, settle, started};
-use crate::world::{GROUPS, World};
+use crate::world::World;
 
 const NEW: GroupId = GroupId(77);
 
-fn members() -> Vec<Member> {
-    (1..=3).map(|n| Member { node: NodeId(n), replica: ReplicaId(n) }).collect()
+fn members() -> Members {
+    Members::founding(&[1, 2, 3].map(NodeId), &[])
+}
+
+fn on(world: &mut World, n: usize) -> &mut Replication {
+    &mut world.up(n).replication
 }
 
 fn marks(world: &World) -> Vec<Option<Mark>> {
@@ -36,13 +40,10 @@ fn restart(world: &mut World) {
 fn a_group_that_is_made_while_nodes_run_elects_commits_and_is_there_after_a_restart() {
     let mut world = started(3);
     for n in [1, 0, 2] {
-        let replication = &mut world.nodes[n].up.as_mut().unwrap().replication;
-        assert_eq!(
-            replication.add_group(NEW, members()[..n].to_vec()).unwrap(),
-            Err(Refused::NoMember)
-        );
-        assert_eq!(replication.add_group(NEW, members()).unwrap(), Ok(()));
-        assert_eq!(replication.add_group(NEW, members()).unwrap(), Err(Refused::Known(NEW)));
+        let (replication, others) = (on(&mut world, n), Members::founding(&[NodeId(9)], &[]));
+        assert_eq!(replication.add_replica(NEW, others).unwrap(), Err(Refused::NoMember));
+        assert_eq!(replication.add_replica(NEW, members()).unwrap(), Ok(true));
+        assert_eq!(replication.add_replica(NEW, members()).unwrap(), Ok(false));
         // The others hear of it later, and lose what is said until then.
         settle(&mut world, 700);
     }
@@ -59,33 +60,32 @@ fn a_group_that_is_made_while_nodes_run_elects_commits_and_is_there_after_a_rest
     assert!(world.has_converged());
 }
 
+/// Changes the members of the new group, and returns the committed list.
+fn change(world: &mut World, step: Step, n: usize) -> Members {
+    let at = leader(world, NEW);
+    let index = on(world, at).members(NEW).unwrap().index;
+    on(world, at).change_members(NEW, index, step, NodeId(n as u32 + 1)).unwrap();
+    settle(world, 300);
+    on(world, at).committed_members(NEW).unwrap().clone()
+}
+
 #[test]
-fn a_group_that_is_removed_ends_what_waits_in_it_and_never_comes_back() {
+fn a_replica_is_dropped_only_for_its_removal_and_is_never_made_again() {
     let mut world = started(3);
-    for n in 0..3 {
-        let replication = &mut world.nodes[n].up.as_mut().unwrap().replication;
-        replication.add_group(NEW, members()).unwrap().unwrap();
-    }
+    (0..3).for_each(|n| assert_eq!(on(&mut world, n).add_replica(NEW, members()), Ok(Ok(true))));
     settle(&mut world, 3_000);
     (0..5).for_each(|_| write(&mut world));
     settle(&mut world, 500);
-    let at = leader(&world, NEW);
-    write(&mut world);
-    for n in [at, (at + 1) % 3, (at + 2) % 3] {
-        let replication = &mut world.nodes[n].up.as_mut().unwrap().replication;
-        assert_eq!(replication.remove_group(NEW).unwrap(), Ok(()));
-        let again = replication.remove_group(NEW).unwrap();
-        assert_eq!(again, Err(Refused::Raft(phantom_raft::Refused::NoGroup)));
-        // What the others still say to it is dropped.
-        settle(&mut world, 300);
-    }
-    let replication = &mut world.nodes[0].up.as_mut().unwrap().replication;
-    assert_eq!(replication.add_group(NEW, members()).unwrap(), Err(Refused::Known(NEW)));
-    for _ in 0..2 {
-        assert_eq!(marks(&world), [None; 3]);
-        assert!(world.propose(leader(&world, GROUPS[1]), GROUPS[1], 10).is_some());
-        settle(&mut world, 500);
-        assert!(world.has_converged());
-        restart(&mut world);
-    }
+    let n = (leader(&world, NEW) + 1) % 3;
+    assert_eq!(on(&mut world, n).drop_replica(NEW, &members()), Ok(Ok(false)));
+    let without = change(&mut world, Step::Remove, n);
+    let again = change(&mut world, Step::AddLearner, n);
+    let added = on(&mut world, n).add_replica(NEW, again.clone());
+    assert_eq!(added, Ok(Err(Refused::Purging(NEW))), "the old replica goes first");
+    settle(&mut world, 300);
+    restart(&mut world);
+    assert_eq!((marks(&world)[n], on(&mut world, n).engine().position(NEW.0)), (None, 0));
+    assert_eq!(on(&mut world, n).add_replica(NEW, members()), Ok(Ok(false)));
+    assert_eq!(on(&mut world, n).add_replica(NEW, again), Ok(Ok(true)));
+    assert_eq!(on(&mut world, n).drop_replica(NEW, &without), Ok(Ok(false)), "that list is older");
 }

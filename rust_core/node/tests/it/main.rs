@@ -5,6 +5,7 @@
 //! machines    nodes with disks and clocks, and what runs on them; links are what lies between
 //! trouble     what goes wrong with machines, drawn by the seed; seeds says which seeds
 //! world       machines with replication alone, for the tests in `chaos`, `free_space` and `rules`
+//! moves       members that change, and snapshots, under the faults of `chaos`
 //! trace       a seed gives the same run in every process
 //! threads     the same objects with real threads
 //! networks    nodes that were started with different networks
@@ -25,6 +26,7 @@ mod judge;
 mod late;
 mod links;
 mod machines;
+mod moves;
 mod networks;
 mod rules;
 #[path = "../kit/seeds.rs"]

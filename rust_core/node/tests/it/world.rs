@@ -6,11 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
-use phantom_base::{Error, GroupId, NodeId, Set, Timestamp};
+use phantom_base::{Error, GroupId, Map, NodeId, Set, Timestamp};
 use phantom_lsm::Keyspace;
 use phantom_node::frame::BadFrame;
 use phantom_node::replication::entry::{BoundTable, NewEntry};
-use phantom_node::replication::{self, Replication, Settings};
+use phantom_node::replication::{self, Replication, Settings, SnapshotReply};
 use phantom_node::runtime::Runtime;
 use phantom_raft::{BarrierAnswer, Event, Limits, Network};
 use phantom_vfs::Vfs;
@@ -36,6 +36,8 @@ pub struct Common {
     pub judge: Arc<Mutex<Judge>>,
     /// The events that nodes have reported.
     pub events: Vec<(NodeId, Event)>,
+    /// The results of snapshot commands, by token.
+    pub snapshots: Map<u64, replication::Result<SnapshotReply>>,
     pub log_bytes_max: u64,
     pub disk_reserve: Option<u64>,
     /// The network profile of nodes started from now on.
@@ -45,7 +47,14 @@ pub struct Common {
 impl Default for Common {
     fn default() -> Self {
         let (events, network) = (Vec::new(), Network::Lan);
-        Self { judge: Arc::default(), events, log_bytes_max: 1 << 30, disk_reserve: None, network }
+        Self {
+            judge: Arc::default(),
+            events,
+            snapshots: Map::new(),
+            log_bytes_max: 1 << 30,
+            disk_reserve: None,
+            network,
+        }
     }
 }
 
@@ -65,6 +74,7 @@ impl Life for Replica {
             memtable_bytes: 64 << 10,
             segment_bytes: 64 << 10,
             release_entries: 4,
+            chunk_bytes: 4 << 10,
             log_bytes_max: common.log_bytes_max,
             disk_reserve: common.disk_reserve,
             observer: Box::new(Witness(Arc::clone(&common.judge))),
@@ -115,7 +125,8 @@ impl Life for Replica {
             }
             common.events.push((id, event));
         }
-        for gid in GROUPS {
+        common.snapshots.extend(effects.snapshots);
+        for gid in self.replication.groups() {
             judge.mark(id, gid, self.replication.status(gid).expect("a group").mark);
         }
         let (moved, sleep_ns) = (effects.moved, effects.sleep_ns);
@@ -130,10 +141,20 @@ impl Life for Replica {
 impl World {
     /// Proposes a write of `bytes` to a group through a node; refused if it does not lead.
     pub fn propose(&mut self, n: usize, gid: GroupId, bytes: usize) -> Option<u64> {
+        self.propose_entry(n, gid, |token, _| write_of(gid, token, bytes))
+    }
+
+    /// Proposes the entry that `make` gives for a token and a timestamp.
+    pub fn propose_entry(
+        &mut self,
+        n: usize,
+        gid: GroupId,
+        make: impl FnOnce(u64, Timestamp) -> NewEntry,
+    ) -> Option<u64> {
         let token = self.token();
         let up = self.nodes[n].up.as_mut()?;
         let stamp = up.replication.tick_hlc()?;
-        let entry = write_of(gid, token, bytes);
+        let entry = make(token, stamp);
         let index = up.replication.propose(gid, entry, token).ok()?;
         up.owed.insert(token);
         self.common.judge.lock().propose(token, gid, index, stamp);
@@ -194,7 +215,7 @@ impl World {
     }
 }
 
-fn key_of(gid: GroupId, token: u64) -> Vec<u8> {
+pub fn key_of(gid: GroupId, token: u64) -> Vec<u8> {
     [gid.0.to_be_bytes(), token.to_be_bytes()].concat()
 }
 

@@ -11,7 +11,7 @@ use phantom_base::{
 };
 use phantom_raft::{
     BarrierOutcome, Body, Entries, Entry, Event, HardState, Identity, LeadershipTransfer, Limits,
-    LogRecord, Machine, Member, Outcome, Parcel, Promise, Ready, Restored, SupportState,
+    LogRecord, Machine, Members, Outcome, Parcel, Promise, Ready, Restored, SupportState,
     decode_parcel, encode_parcel,
 };
 
@@ -23,6 +23,9 @@ pub struct FakeLog {
     records: Vec<LogRecord>,
     pub durable: usize,
     released: u64,
+    /// The index of the last snapshot. Unlike `released`, a crash may undo it.
+    installed: u64,
+    is_installing: bool,
     state: HardState,
     pub support: SupportState,
     entries: Vec<Entry>,
@@ -40,6 +43,12 @@ impl FakeLog {
         match &record {
             LogRecord::State { state, .. } => self.state = *state,
             LogRecord::Support(support) => self.support = support.clone(),
+            LogRecord::Installing { .. } => self.is_installing = true,
+            LogRecord::Installed { at, truncates, .. } => {
+                self.entries.retain(|entry| entry.index > at.index && !truncates);
+                self.entries.insert(0, Entry { index: at.index, term: at.term, data: [].into() });
+                (self.installed, self.is_installing) = (at.index.0, false);
+            }
             LogRecord::Append { entries, .. } => {
                 let first = entries[0].index;
                 self.entries.retain(|entry| entry.index < first);
@@ -72,23 +81,40 @@ impl FakeLog {
         self.released = self.released.max(upto.0);
     }
 
+    fn last_released(&self) -> u64 {
+        self.released.max(self.installed)
+    }
+
+    /// Whether a snapshot is being installed, or would be after a crash.
+    pub fn may_be_installing(&self) -> bool {
+        let is_end = |record: &LogRecord| matches!(record, LogRecord::Installed { .. });
+        self.is_installing || self.records[self.durable..].iter().any(is_end)
+    }
+
+    /// Durably forgets the group, and keeps the node's promises.
+    pub fn drop_group(&mut self) {
+        let support = std::mem::take(self).support;
+        self.take(LogRecord::Support(support));
+        self.sync();
+    }
+
     pub fn state(&self) -> HardState {
         self.state
     }
 
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.entries.iter().filter(|entry| entry.index.0 > self.released)
+        self.entries.iter().filter(|entry| entry.index.0 > self.last_released())
     }
 }
 
 impl Entries for FakeLog {
     fn bounds(&self, _: GroupId) -> (LogIndex, LogIndex) {
         let last = self.entries.last().map_or(0, |entry| entry.index.0);
-        (LogIndex(self.released + 1), LogIndex(last))
+        (LogIndex(self.last_released() + 1), LogIndex(last))
     }
 
     fn term_at(&self, _: GroupId, index: LogIndex) -> Option<Term> {
-        let known = self.entries.iter().filter(|entry| entry.index.0 >= self.released);
+        let known = self.entries.iter().filter(|entry| entry.index.0 >= self.last_released());
         known.filter(|entry| entry.index == index).map(|entry| entry.term).next()
     }
 
@@ -116,6 +142,12 @@ pub struct Node {
     pub to_apply: VecDeque<u64>,
     /// The applied entries, by index from 1.
     pub applied: Vec<Entry>,
+    /// The list for which its replica was made, if it has one.
+    pub replica: Option<Members>,
+    /// The id of the last replica that it has made.
+    pub last_replica: ReplicaId,
+    /// The list that came with its last snapshot.
+    pub installed: Option<Members>,
 }
 
 /// The observed history of the cluster; scripts print its lines.
@@ -155,7 +187,16 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn new(nodes: u32, limits: Limits, seed: u64) -> Self {
+        Self::founded(nodes, nodes, limits, seed)
+    }
+
+    /// A cluster in which only the first `founders` nodes have a replica.
+    pub fn founded(nodes: u32, founders: u32, limits: Limits, seed: u64) -> Self {
+        let members = Members::founding(&(1..=founders).map(NodeId).collect::<Vec<_>>(), &[]);
         let node = |n| Node {
+            replica: (n <= founders).then(|| members.clone()),
+            last_replica: ReplicaId(if n <= founders { n } else { 0 }),
+            installed: None,
             id: NodeId(n),
             machine: None,
             log: FakeLog::default(),
@@ -221,8 +262,6 @@ impl Cluster {
 
     /// Starts a node with what its log holds; `flushed` entries need not be applied again.
     pub fn start(&mut self, n: u32, flushed: u64) {
-        let member = |n| Member { node: NodeId(n), replica: ReplicaId(n) };
-        let members = (1..=self.nodes.len() as u32).map(member).collect();
         let (now, limits, seed) = (self.now, self.limits, self.seed);
         let reads_sums = self.reads_sums;
         let peers: Vec<_> = self.nodes.iter().map(|node| node.id).filter(|id| id.0 != n).collect();
@@ -233,15 +272,21 @@ impl Cluster {
         let random = SeededRandom::new(seed).fork(u64::from(n) << 32 | u64::from(node.incarnation));
         let mut machine =
             Machine::new(identity, limits, &node.log.support, *b"noop", Box::new(random));
-        let applied = LogIndex(flushed);
-        let hard = node.log.state();
-        let restored =
-            Restored { gid: GROUP, me: member(n), members, hard, applied, spares_full: true };
-        machine.add_group(now, restored, &node.log);
+        let is_installing = node.log.is_installing;
+        let applied = LogIndex(if is_installing { node.log.last_released() } else { flushed });
+        node.applied.truncate(applied.0 as usize);
+        if let Some(made_for) = &node.replica {
+            let (me, hard) = (made_for.on(node.id).expect("it was listed"), node.log.state());
+            let lists = node.applied.iter().filter_map(Members::of_entry);
+            let lists = lists.chain(node.installed.clone()).chain([made_for.clone()]);
+            let members = lists.max_by_key(|list| list.index).expect("one at least");
+            let (gid, spares_full) = (GROUP, true);
+            let restored = Restored { gid, me, members, hard, applied, spares_full, is_installing };
+            machine.add_group(now, restored, &node.log);
+        }
         for peer in peers {
             machine.set_reads_sums(peer, reads_sums);
         }
-        node.applied.truncate(flushed as usize);
         node.to_apply.clear();
         node.machine = Some(machine);
     }
@@ -250,6 +295,7 @@ impl Cluster {
     pub fn crash(&mut self, n: u32, kept: usize) {
         let node = self.node(n);
         node.machine = None;
+        node.to_apply.clear();
         node.log.crash(kept);
     }
 
@@ -272,7 +318,12 @@ impl Cluster {
             node.to_apply.extend(range.first.0..=range.last.0);
         }
         for event in &events {
-            self.seen.lines.push(format!("n{n} event {event:?}"));
+            self.seen.lines.push(match event {
+                Event::MembersChanged { members, .. } => {
+                    format!("n{n} event {}", show_members(members))
+                }
+                event => format!("n{n} event {event:?}"),
+            });
             if let Event::BecameLeader { term, .. } = event {
                 let leader = *self.seen.leaders.entry(*term).or_insert(NodeId(n));
                 assert_eq!(leader, NodeId(n), "two leaders in {term}");
@@ -327,7 +378,7 @@ impl Cluster {
         for other in self.nodes.iter().filter(|other| other.id != id) {
             let Some(peer) = &other.machine else { continue };
             let held = self.nodes[n as usize - 1].machine.as_ref().expect("it runs").held(other.id);
-            let is_withdrawn = peer.withdrawn(id) >= held.epoch;
+            let is_withdrawn = held.epoch > 0 && peer.withdrawn(id) >= held.epoch;
             assert!(
                 !is_withdrawn || other.hlc > held.until,
                 "{} withdrew early from n{n}: {held:?} at {:?}",
@@ -542,7 +593,17 @@ pub fn show_record(record: &LogRecord) -> String {
             format!("promises bound={} withdrawn={withdrawn:?}", state.bound.ms())
         }
         LogRecord::Append { entries, .. } => format!("append {entries:?}"),
+        LogRecord::Installing { .. } => "installing".to_owned(),
+        LogRecord::Installed { at, truncates, .. } => {
+            format!("installed {at:?} truncates={truncates}")
+        }
     }
+}
+
+pub fn show_members(members: &Members) -> String {
+    let nodes = |list: &[phantom_raft::Member]| list.iter().map(|it| it.node.0).collect::<Vec<_>>();
+    let (voters, learners) = (nodes(&members.voters), nodes(&members.learners));
+    format!("members at {}: voters {voters:?} learners {learners:?}", members.index)
 }
 
 pub fn show_parcel(parcel: &Parcel) -> String {

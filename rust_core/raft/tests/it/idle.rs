@@ -3,8 +3,8 @@
 use phantom_base::{GroupId, LogIndex, Lsn, Map, Nanos, NodeId, ReplicaId, SeededRandom, Term};
 use phantom_base::{OFFSET_MAX_MS, Timestamp};
 use phantom_raft::{
-    Entries, Entry, Event, HardState, Identity, Limits, LogRecord, Machine, Member, Parcel,
-    Restored, SupportState, encoded_len,
+    Entries, Entry, Event, HardState, Identity, Limits, LogRecord, Machine, Member, Members,
+    Parcel, Restored, SupportState, encoded_len,
 };
 
 const GROUPS: u64 = 1_000;
@@ -31,6 +31,7 @@ impl Disk {
                 }
                 LogRecord::State { gid, state } => drop(self.states.insert(gid, state)),
                 LogRecord::Support(support) => self.support = support,
+                other => unreachable!("{other:?} without a snapshot"),
             }
             self.end += 1;
         }
@@ -80,10 +81,18 @@ fn machine(n: u32, incarnation: u32, disk: &Disk, now: Nanos, reads_sums: bool) 
     let mut machine = Machine::new(identity, Limits::default(), &disk.support, *b"noop", random);
     let member = |n| Member { node: NodeId(n), replica: ReplicaId(n) };
     for gid in (1..=GROUPS).map(GroupId) {
-        let members = (1..=NODES).map(member).collect();
+        let members = Members::founding(&(1..=NODES).map(NodeId).collect::<Vec<_>>(), &[]);
         let hard = disk.states.get(&gid).copied().unwrap_or_default();
         let applied = LogIndex(0);
-        let restored = Restored { gid, me: member(n), members, hard, applied, spares_full: true };
+        let restored = Restored {
+            gid,
+            me: member(n),
+            members,
+            hard,
+            applied,
+            spares_full: true,
+            is_installing: false,
+        };
         machine.add_group(now, restored, disk);
     }
     let peers = (1..=NODES).filter(|peer| *peer != n);

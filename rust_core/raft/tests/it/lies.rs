@@ -31,7 +31,7 @@ fn leaders_words() -> Vec<Body> {
     vec![
         Body::Append { prev, commit, entries: Vec::new() },
         Body::Commit { index: commit },
-        Body::TooFarBehind { first: LogIndex(9) },
+        Body::TooFarBehind { released: Position { index: LogIndex(8), term: Term(1) } },
         Body::Round { context: 5 },
     ]
 }

@@ -2,10 +2,12 @@
 //! clusters.
 
 mod causes;
+mod changes;
 mod cluster;
 mod idle;
 mod leases;
 mod lies;
 mod random;
+mod replicas;
 mod rules;
 mod scripts;

@@ -9,12 +9,12 @@ use phantom_raft::{FreeSpace, Limits, RoleName};
 
 use crate::cluster::{Cluster, GROUP};
 
-struct Chaos {
-    cluster: Cluster,
-    random: SeededRandom,
+pub struct Chaos {
+    pub cluster: Cluster,
+    pub random: SeededRandom,
     token: u64,
     /// What each node has flushed: after a crash it is not applied again.
-    flushed: Vec<u64>,
+    pub flushed: Vec<u64>,
     /// One in so many messages is lost, repeated, reordered; 0 is never.
     lose: u64,
     repeat: u64,
@@ -25,7 +25,7 @@ struct Chaos {
 }
 
 impl Chaos {
-    fn new(seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         let mut random = SeededRandom::new(seed);
         let nodes = 1 + random.below(5) as u32;
         let mut strength = |most: u64| if random.one_in(3) { 0 } else { 2 + random.below(most) };
@@ -49,7 +49,7 @@ impl Chaos {
         Self { cluster, random, token: 0, flushed, lose, repeat, reorder, crash, stormy }
     }
 
-    fn any_node(&mut self) -> u32 {
+    pub fn any_node(&mut self) -> u32 {
         1 + self.random.below(self.cluster.nodes.len() as u64) as u32
     }
 
@@ -76,7 +76,7 @@ impl Chaos {
         }
     }
 
-    fn step(&mut self) {
+    pub fn step(&mut self) {
         let n = self.any_node();
         if !self.cluster.is_up(n) {
             if self.random.one_in(20) {
@@ -193,6 +193,9 @@ impl Chaos {
     }
 
     fn flush_and_release(&mut self, n: u32) {
+        if self.cluster.status(n).is_none() || self.cluster.node(n).log.may_be_installing() {
+            return;
+        }
         let flushed = self.cluster.node(n).applied.len() as u64;
         self.flushed[n as usize - 1] = flushed;
         let all_have = self.cluster.machine(n).all_have(GROUP).expect("the group").0;
@@ -306,7 +309,7 @@ fn run(seed: u64) -> [u64; 3] {
     [world.acknowledged, world.superseded.len() as u64, world.lease_reads]
 }
 
-fn seeds(most: u64) -> std::ops::Range<u64> {
+pub fn seeds(most: u64) -> std::ops::Range<u64> {
     let number = |name: &str| std::env::var(name).ok().map(|n| n.parse::<u64>().expect(name));
     match number("PHANTOM_SEED") {
         Some(seed) => seed..seed + 1,
@@ -314,7 +317,7 @@ fn seeds(most: u64) -> std::ops::Range<u64> {
     }
 }
 
-fn caught<T>(seed: u64, run: impl FnOnce() -> T + std::panic::UnwindSafe) -> T {
+pub fn caught<T>(seed: u64, run: impl FnOnce() -> T + std::panic::UnwindSafe) -> T {
     std::panic::catch_unwind(run).unwrap_or_else(|_| {
         panic!("replay: PHANTOM_SEED={seed} cargo test -p phantom_raft --test it random");
     })

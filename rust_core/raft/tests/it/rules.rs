@@ -4,8 +4,8 @@ use phantom_base::{
     GroupId, LogIndex, Lsn, NodeId, ReplicaId, SeededRandom, Term, Timestamp, marks,
 };
 use phantom_raft::{
-    BarrierOutcome, Body, Entry, Event, FreeSpace, Identity, Limits, Machine, Member, Message,
-    Outcome, Parcel, Position, Refused, Restored, RoleName, SupportState,
+    BarrierOutcome, Body, Entry, Event, FreeSpace, Identity, Limits, Machine, Member, Members,
+    Message, Outcome, Parcel, Position, Refused, Restored, RoleName, SupportState,
 };
 
 use crate::cluster::{Cluster, FakeLog, GROUP};
@@ -147,9 +147,17 @@ fn a_campaign_refuses_the_barriers_that_its_former_leader_was_asked_for() {
 #[test]
 fn an_entry_that_was_cut_and_comes_again_is_durable_only_with_its_second_record() {
     let member = |n| Member { node: NodeId(n), replica: ReplicaId(n) };
-    let (me, members) = (member(5), (1..=5).map(member).collect());
+    let (me, members) = (member(5), Members::founding(&[1, 2, 3, 4, 5].map(NodeId), &[]));
     let (hard, applied) = Default::default();
-    let restored = Restored { gid: GROUP, me, members, hard, applied, spares_full: true };
+    let restored = Restored {
+        gid: GROUP,
+        me,
+        members,
+        hard,
+        applied,
+        spares_full: true,
+        is_installing: false,
+    };
     let identity = Identity { node: me.node, incarnation: 1 };
     let random = Box::new(SeededRandom::new(1));
     let (mut log, stamp) = (FakeLog::default(), Timestamp(1));
@@ -216,9 +224,17 @@ fn all_groups_share_one_heartbeat_to_a_peer() {
                 random,
             );
             for gid in (1..=GROUPS).map(GroupId) {
-                let (me, members) = (member(n), vec![member(1), member(2)]);
+                let (me, members) = (member(n), Members::founding(&[1, 2].map(NodeId), &[]));
                 let (hard, applied) = Default::default();
-                let restored = Restored { gid, me, members, hard, applied, spares_full: true };
+                let restored = Restored {
+                    gid,
+                    me,
+                    members,
+                    hard,
+                    applied,
+                    spares_full: true,
+                    is_installing: false,
+                };
                 machine.add_group(0, restored, &logs[0]);
             }
             machine

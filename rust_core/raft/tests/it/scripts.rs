@@ -6,7 +6,7 @@
 //! ```text
 //! nodes N [stopped]           log n TERM,TERM.. [term=T]   start n    crash n    restart n
 //! campaign n [force]          stepdown n       propose n TEXT         barrier n TOKEN
-//! leave n                     hands leadership over once a member misses nothing
+//! leave n [TARGET]            hands leadership over once a member misses nothing
 //! deliver a->b [COUNT]        drop a->b        sync n      apply n
 //! run [held n..]              until all is quiet, printing everything
 //! settle [held n..]           the same, printing events and answers only
@@ -18,6 +18,10 @@
 //! lease n                     a read by lease; silent n yes|no: its disk is late, it asks nobody
 //! free_space n none|short|enough
 //! transfer_targets n          shows them
+//! nodes N founders=K          only the first K have replicas; join n a makes n's from a's list
+//! change n add|promote|demote|remove a [INDEX]         members n      all_have n
+//! install n                   begins an installation; snapshot a n ends it with a's state
+//! overtake a->b               delivers the newest message first; quiet drops the output so far
 //! ```
 
 use std::fmt::Write as _;
@@ -25,9 +29,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::{LogIndex, NodeId, ReplicaId, Term};
-use phantom_raft::{Entry, FreeSpace, HardState, Limits, LogRecord};
+use phantom_raft::{Entry, FreeSpace, HardState, Limits, LogRecord, Step};
 
-use crate::cluster::{Cluster, GROUP, show_record};
+use crate::cluster::{Cluster, GROUP, show_members, show_record};
 
 struct Script {
     cluster: Cluster,
@@ -54,6 +58,16 @@ fn free_space(word: &str) -> FreeSpace {
     }
 }
 
+fn step(word: &str) -> Step {
+    match word {
+        "add" => Step::AddLearner,
+        "promote" => Step::Promote,
+        "demote" => Step::Demote,
+        "remove" => Step::Remove,
+        other => panic!("{other} is no step"),
+    }
+}
+
 impl Script {
     fn run(&mut self, line: &str) {
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -61,8 +75,10 @@ impl Script {
         let now = self.cluster.now;
         match words[0] {
             "nodes" => {
-                self.cluster = Cluster::new(number(1), limits(), 1);
-                if words.get(2).is_none() {
+                let founders = words.get(2).and_then(|it| it.strip_prefix("founders="));
+                let founders = founders.map_or(number(1), |it| it.parse().expect(line));
+                self.cluster = Cluster::founded(number(1), founders, limits(), 1);
+                if words.get(2) != Some(&"stopped") {
                     (1..=number(1)).for_each(|n| self.cluster.start(n, 0));
                 }
             }
@@ -79,7 +95,8 @@ impl Script {
                 self.print_refusal(number(1), answer);
             }
             "leave" => {
-                let answer = self.cluster.machine(number(1)).leave(now, GROUP);
+                let target = NodeId(if words.len() > 2 { number(2) } else { 0 });
+                let answer = self.cluster.machine(number(1)).leave_to(now, GROUP, target);
                 self.print_refusal(number(1), answer);
             }
             "propose" => {
@@ -115,6 +132,13 @@ impl Script {
             "free_space" => self.cluster.machine(number(1)).set_space(free_space(words[2])),
             "transfer_targets" => self.print_transfer_targets(number(1)),
             "status" => self.print_status(number(1)),
+            _ => self.run_rare(line, &words),
+        }
+    }
+
+    fn run_rare(&mut self, line: &str, words: &[&str]) {
+        let number = |at: usize| -> u32 { words[at].parse().expect(line) };
+        match words[0] {
             "show" => {
                 let log = &self.cluster.node(number(1)).log;
                 let state = LogRecord::State { gid: GROUP, state: log.state() };
@@ -122,6 +146,36 @@ impl Script {
                 let line = format!("n{} {} {entries:?}", words[1], show_record(&state));
                 self.cluster.seen.lines.push(line);
             }
+            "change" => {
+                let expected = (words.len() > 4).then(|| LogIndex(u64::from(number(4))));
+                let answer = self.cluster.change(number(1), (step(words[2]), number(3)), expected);
+                self.print_refusal(number(1), answer);
+            }
+            "join" => {
+                let list = self.cluster.status(number(2)).expect(line).committed_list;
+                assert!(self.cluster.follow(number(1), &list), "{line}");
+            }
+            "members" | "all_have" => {
+                let status = self.cluster.status(number(1)).expect(line);
+                let all_have = format!("all_have={}", status.all_have);
+                let text =
+                    if words[0] == "members" { show_members(&status.list) } else { all_have };
+                self.cluster.seen.lines.push(format!("n{} {text}", words[1]));
+            }
+            "install" => {
+                let answer = self.cluster.begin_install(number(1));
+                self.print_refusal(number(1), answer);
+            }
+            "snapshot" => {
+                let answer = self.cluster.snapshot(number(1), number(2));
+                self.print_refusal(number(1), answer);
+            }
+            "overtake" => {
+                let (from, to) = words[1].split_once("->").expect("a->b");
+                let link = (from.parse().expect(line), to.parse().expect(line));
+                self.cluster.deliver(link.0, link.1, self.cluster.links[&link].len() - 1);
+            }
+            "quiet" => self.cluster.seen.lines.clear(),
             other => panic!("unknown command {other}"),
         }
     }

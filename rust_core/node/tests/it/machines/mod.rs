@@ -20,7 +20,9 @@ use phantom_base::{Clock, Error, GroupId, Map, Nanos, NodeId, Random, SeededRand
 use phantom_node::FEATURES;
 use phantom_node::frame::BadFrame;
 use phantom_node::link::STREAMS;
-use phantom_node::replication::{Formation, FormedMember, Replication, form};
+use phantom_node::replication::{
+    Formation, FormedMember, Peer, Peers, Replication, form_with_peers,
+};
 use phantom_node::runtime::Runtime;
 use phantom_node::runtime::real::RealSpawner;
 use phantom_vfs::{Crash, SimFs, Vfs};
@@ -111,18 +113,26 @@ pub struct Machines<L: Life> {
 impl<L: Life> Machines<L> {
     /// Formed nodes with fresh disks; none runs.
     pub fn new(seed: u64, nodes: u32) -> Self {
+        Self::with_joiners(seed, nodes, nodes)
+    }
+
+    /// Like `new`, but only the first `founders` have replicas.
+    pub fn with_joiners(seed: u64, founders: u32, nodes: u32) -> Self {
+        let peer = |n| Peer { node: NodeId(n), name: format!("n{n}"), features: FEATURES };
+        let peers = Peers { nodes: (1..=nodes).map(peer).collect(), ..Peers::default() };
+        let peers = (founders < nodes).then_some(&peers);
         let member = |n| FormedMember {
             node: NodeId(n),
             name: format!("n{n}"),
             address: format!("127.0.0.1:{}", 7_000 + n),
         };
-        let members: Vec<_> = (1..=nodes).map(member).collect();
+        let members: Vec<_> = (1..=founders).map(member).collect();
         let disk = |n: u32| {
             let fs = SimFs::new(seed ^ u64::from(n) << 40);
             let (node, members) = (NodeId(n), members.clone());
             let vfs: Arc<dyn Vfs> = Arc::new(fs.clone());
             let formation = Formation { cluster: CLUSTER ^ seed, node, members };
-            form(&vfs, Path::new(DIR), &formation, b"").expect("a fresh disk");
+            form_with_peers(&vfs, Path::new(DIR), &formation, b"", peers).expect("a fresh disk");
             (node, fs)
         };
         Self::on_disks(seed, (1..=nodes).map(disk).collect())

@@ -212,7 +212,9 @@ impl Group {
     /// A leader announces no index below its list's, and a follower accepts none below its own.
     /// Both then hold both lists' entries, so the lists are the same.
     pub(super) fn under_this_list(&self, index: LogIndex) -> LogIndex {
-        let counts = index >= self.members().index || mutant!("all_have_of_another_list");
+        let is_unchecked =
+            mutant!("all_have_of_another_list") || mutant!("all_have_kept_over_a_change");
+        let counts = index >= self.members().index || is_unchecked;
         if counts { index } else { LogIndex(0) }
     }
 }
