@@ -75,7 +75,7 @@ impl Run {
             txn[..8].copy_from_slice(&token.to_le_bytes());
             let key = [&rows_span(gid).0[..], &row.to_be_bytes()].concat();
             // Some rows are larger than a chunk.
-            let value = vec![token as u8; if token % 16 == 0 { 9_000 } else { 500 }];
+            let value = vec![token as u8; if token.is_multiple_of(16) { 9_000 } else { 500 }];
             NewEntry::batch(txn, &[], |ops| {
                 ops.put(Keyspace::PREPARED, &key_of(gid, token), b"");
                 if deletes {
@@ -97,7 +97,7 @@ impl Run {
         let step = match (list.on(node), list.is_voter(node)) {
             (None, _) => Step::AddLearner,
             (_, true) if list.voters.len() < 3 && !self.world.random.one_in(8) => return,
-            (_, _) if leaves && gid == SHARD => Step::Remove,
+            _ if leaves && gid == SHARD => Step::Remove,
             (_, true) => Step::Demote,
             (_, false) => Step::Promote,
         };
@@ -214,7 +214,7 @@ impl Run {
 
     /// The keys and values of a group's newest rows and of its records on a node.
     fn contents(&mut self, n: usize, gid: GroupId) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let Some(replication) = self.replication(n) else { return vec![Default::default()] };
+        let Some(replication) = self.replication(n) else { return vec![(Vec::new(), Vec::new())] };
         let (engine, mut found) = (replication.engine(), Vec::new());
         let (at, (start, end)) = (engine.snapshot(), records_span(gid));
         for keyspace in [Keyspace::PREPARED, Keyspace::TRANSACTIONS] {
@@ -266,7 +266,7 @@ fn run(seed: u64) -> [u64; 5] {
     let founders = if seed.is_multiple_of(4) { 1 } else { 3 };
     let mut world = World::with_joiners(seed, founders, NODES as u32);
     world.common.log_bytes_max = 128 << 10;
-    let mut trouble = Trouble::draw(&mut world, 6);
+    let trouble = Trouble::draw(&mut world, 6);
     (0..NODES).for_each(|n| world.start(n));
     world.dial();
     let founding = Members::founding(&(1..=founders).map(NodeId).collect::<Vec<_>>(), &[]);
