@@ -1,5 +1,6 @@
 """Splits long loops, because the node's one Python thread also schedules elections."""
 
+import math
 from collections.abc import Iterable
 from itertools import islice
 from typing import Generic, Self, TypeVar
@@ -10,6 +11,7 @@ _T = TypeVar("_T")
 
 #: The elements that a loop handles before other tasks run: a few milliseconds of work.
 SLICE = 1_024
+BUDGET_S = 0.005
 
 
 class Slices(Generic[_T]):
@@ -31,3 +33,32 @@ class Slices(Generic[_T]):
             await trio.lowlevel.checkpoint()
         self._is_first = False
         return elements
+
+
+class Budget:
+    """Bounds the time that all connections together take before the node's other tasks run.
+
+    trio runs every ready task before it looks at timers and events again, so short slices alone
+    would add up over many connections.
+    """
+
+    def __init__(self) -> None:
+        self._ends_at = -math.inf
+        self._is_renewing = False
+
+    def renew(self) -> None:
+        """Start a new budget. The other tasks must just have had their turn."""
+        self._ends_at = trio.current_time() + BUDGET_S
+
+    async def wait(self) -> None:
+        """Return once there is time for a command."""
+        while trio.current_time() >= self._ends_at:
+            if not self._is_renewing:
+                self._is_renewing = True
+                try:
+                    await trio.lowlevel.checkpoint()
+                finally:
+                    self._is_renewing = False
+                self.renew()
+                return
+            await trio.lowlevel.checkpoint()

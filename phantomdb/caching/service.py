@@ -117,6 +117,7 @@ class CacheService:
                 server.store.counts.connections += 1
                 self._nursery.start_soon(self._greet, client)
             case RespCommands():
+                server.budget.renew()  # The core's events have just been dispatched.
                 self._nursery.start_soon(
                     self._serve, server.clients[event.connection], event.commands
                 )

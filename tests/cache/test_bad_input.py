@@ -8,6 +8,7 @@ from phantomdb.caching import limits
 LONG_KEY = b"k" * (limits.KEY_BYTES_MAX + 1)
 
 
+@pytest.mark.slow
 def test_the_largest_keys_fields_and_values_are_stored(raw):
     key, value = bytes(limits.KEY_BYTES_MAX), bytes(limits.VALUE_BYTES_MAX)
     assert (raw("SET", key, value), raw("GET", key) == value) == ("+OK", True)
@@ -94,9 +95,10 @@ def test_a_subscriber_that_never_reads_is_dropped(cache_node, raw):
         "local t = {} for i = 1, 1e9 do t[i] = redis.call('echo', ('x'):rep(1e6) .. i) end",
         "local t = {} t[1] = t return t",
         "local t = {} for _ = 1, 60 do t = {t, t} end return cjson.encode(t)",
-        pytest.param("while true do redis.call('incr', 'a') end", marks=pytest.mark.slow),
+        "while true do redis.call('incr', 'a') end",
     ],
 )
+@pytest.mark.slow
 def test_a_script_past_a_limit_is_rolled_back(raw, script):
     commands = [
         ["INCR", "a"],

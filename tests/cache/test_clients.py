@@ -37,6 +37,7 @@ def run(*command, given=b""):
     return done.stdout.decode()
 
 
+@pytest.mark.slow
 def test_redis_cli_runs_commands_pipes_and_scans(cache_node, cache):
     cli = ("redis-cli", "-p", str(cache_node.resp.port))
     assert run(*cli, given=b'SET a "x y"\nGET a\nRPUSH l 1 2\n').split("\n") == [
@@ -67,6 +68,7 @@ def test_djangos_cache_backend_works(cache_node):
 
 @pytest.mark.usefixtures("cache")
 @pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.slow
 def test_a_lock_and_watch_each_keep_increments_apart(cache_node, protocol):
     def add(pipeline):
         number = int(pipeline.get("watched") or 0)

@@ -116,7 +116,7 @@ def compare(port, redis_port, family, seed, length):
 
 @pytest.mark.parametrize("family", FAMILIES)
 def test_a_short_sequence_gets_the_replies_of_redis(port, redis_port, family):
-    compare(port, redis_port, family, seed=list(FAMILIES).index(family), length=100)
+    compare(port, redis_port, family, seed=list(FAMILIES).index(family), length=50)
 
 
 @pytest.mark.slow

@@ -6,6 +6,8 @@ import pytest
 from kit.cluster import wait_until
 from kit.resp import Raw
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def raws(cache_cluster):

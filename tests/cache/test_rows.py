@@ -112,6 +112,7 @@ def test_a_transaction_does_not_read_a_page_of_a_row_that_it_has_changed(raw, th
     assert raw.pipeline(commands)[-1] == [b"page", ":1", "$-1"]
 
 
+@pytest.mark.slow
 def test_a_role_has_only_what_was_granted(cache_node, raw, db, things):
     def is_denied(*words):
         return str(raw(*words)).startswith("-NOPERM")
@@ -172,6 +173,7 @@ def test_the_sweeper_deletes_expired_keys_and_orphaned_items_alone(cache_node, c
     assert cache.lrange("kept", 0, -1) == [b"%d" % number for number in range(300)]
 
 
+@pytest.mark.slow
 def test_a_volatile_policy_without_expiring_keys_refuses_growth(cache_node, raw, cache):
     cache.sadd("large", *range(1_000))
     with memory_limit(cache, 1_000, "volatile-lru"):

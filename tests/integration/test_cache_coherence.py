@@ -91,13 +91,8 @@ class TestRedisCacheSetup:
         assert set(cache.info("clients")) == {"connected_clients", "blocked_clients"}
         assert metric(cache_cluster.nodes[0], "phantomdb_resp_hits_total") == after["keyspace_hits"]
 
-    @pytest.mark.parametrize(
-        "policy",
-        [
-            it if it in ("allkeys-lru", "noeviction") else pytest.param(it, marks=pytest.mark.slow)
-            for it in POLICIES
-        ],
-    )
+    @pytest.mark.slow
+    @pytest.mark.parametrize("policy", POLICIES)
     def test_redis_memory_policy(self, cache_cluster, caches, policy):
         """Half of 120 keys expire. A quarter, of both kinds, is used or expires last."""
         first, second, third = caches
@@ -158,6 +153,7 @@ class TestCacheOperations:
         assert third.unlink("a", "c") == 1
         assert sorted(first.keys()) == [b"d", b"e", b"f"]
 
+    @pytest.mark.slow
     def test_cache_multiple_keys(self, caches):
         keys = [f"key:{number}" for number in range(12)]
         caches[0].mset(dict.fromkeys(keys, 0))

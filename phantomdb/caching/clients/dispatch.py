@@ -37,6 +37,7 @@ async def run_batch(client: Client, batch: list[Args]) -> None:
     jobs: list[Job] = []
     async for some in Slices(batch, BATCH_MAX):
         for words in some:
+            await client.server.budget.wait()
             if client.is_closing:
                 break
             client.server.store.counts.commands += 1

@@ -9,6 +9,7 @@ from phantomdb.caching.broker import Broker
 from phantomdb.caching.clients.logins import Login, Logins
 from phantomdb.caching.commands.table import Args, Command
 from phantomdb.caching.maintenance import Maintenance
+from phantomdb.caching.pacing import Budget
 from phantomdb.caching.replies import RESP2, Reply, pieces
 from phantomdb.caching.scripts.library import Library
 from phantomdb.caching.store.keyspace import Keyspace, Store
@@ -45,6 +46,7 @@ class Server:
     #: By lower-case name.
     key_commands: dict[bytes, Command[Keyspace]]
     client_commands: "dict[bytes, Command[Client]]"
+    budget: Budget = field(default_factory=Budget)
     clients: "dict[int, Client]" = field(default_factory=dict)
     #: The totals at the last CONFIG RESETSTAT, which INFO subtracts. Metrics never reset.
     baseline: dict[str, int] = field(default_factory=dict)
