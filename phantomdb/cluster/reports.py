@@ -15,7 +15,7 @@ import trio
 
 from phantomdb.cluster.disks import Disks
 from phantomdb.core import GroupStatus, Node
-from phantomdb.core.members import Members
+from phantomdb.core.status import Members
 from phantomdb.sharding.reconciler import actual_of
 from phantomdb.sharding.steps import Actual
 from phantomdb.wire import messages

@@ -18,7 +18,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.core import GroupStatus, Node
-from phantomdb.core.members import node_of
+from phantomdb.core.status import node_of
 from phantomdb.wire import messages
 from phantomdb.wire.snapshots import (
     SnapshotAck,

@@ -4,11 +4,10 @@ Data crosses it in batches (bytes, ints and lists of them), never row by row. Er
 are raised as `PhantomError`.
 """
 
-from phantomdb.core.members import Members, Step
 from phantomdb.core.node import Node, claim
 from phantomdb.core.reactor import FEATURES, HandshakeFailed, NobodyAnswers, Reactor, Stream
 from phantomdb.core.security import BadCertificates, Certified, Files, Security
-from phantomdb.core.status import GroupStatus, MemberStatus
+from phantomdb.core.status import GroupStatus, Members, MemberStatus, Step
 
 __all__ = [
     "FEATURES",

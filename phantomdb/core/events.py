@@ -13,9 +13,9 @@ from typing import Any
 import cbor2
 
 from phantomdb.base.settings import Network
-from phantomdb.core.members import Members
 from phantomdb.core.resp.events import DECODERS, RespEvent
 from phantomdb.core.session_events import SessionEvent, decode_session_event
+from phantomdb.core.status import Members
 
 
 @dataclass(frozen=True, slots=True)

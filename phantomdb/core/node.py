@@ -19,13 +19,12 @@ from phantomdb.base.settings import LOG_BYTES_DEFAULT, Network
 from phantomdb.base.world import World
 from phantomdb.core.answers import answers
 from phantomdb.core.distributions import Distributions
-from phantomdb.core.members import Members, Step
 from phantomdb.core.reactor import Reactor
 from phantomdb.core.resp import Resp
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.core.security import KnownRole
 from phantomdb.core.sql import SqlSession
-from phantomdb.core.status import GroupStatus, LockWait, decode_status
+from phantomdb.core.status import GroupStatus, LockWait, Members, Step, decode_status
 
 #: Every node has the groups up to this number.
 _EVERYWHERE = 2

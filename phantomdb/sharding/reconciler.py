@@ -13,7 +13,7 @@ import trio
 from phantomdb.base.errors import Refused
 from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.core import GroupStatus, Node
-from phantomdb.core.members import Step
+from phantomdb.core.status import Step
 from phantomdb.sharding.placement import Condition, Hosts
 from phantomdb.sharding.steps import Action, Actual, Wanted, next_step
 from phantomdb.sharding.store import PlacementStore

@@ -1,7 +1,7 @@
 """What a core may say of its groups, for tests of who reads it."""
 
 from phantomdb.core import GroupStatus, MemberStatus
-from phantomdb.core.members import Members
+from phantomdb.core.status import Members
 
 
 def a_group(
