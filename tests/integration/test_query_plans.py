@@ -108,6 +108,8 @@ def test_explain_analyze_shows_each_nodes_rows_and_time(db):
 def test_explain_runs_nothing_and_says_why_a_query_spans(db):
     assert strategies_of(db, ENDLESS) == ["partial aggregate"]
     assert strategies_of(db, "DELETE FROM events") == ["spanning"]
+    db.execute("SELECT pg_advisory_lock(1)")
+    assert strategies_of(db, SUM) == ["partial aggregate"]
     db.execute("SET phantom.pushdown = off")
     [step] = placements(db, SUM)
     assert (step["Strategy"], step["Reason"]) == ("spanning", "phantom.pushdown is off")

@@ -199,7 +199,9 @@ impl Prepared {
             let value = values.next().expect("each internal request has come to one").clone();
             *call = Expr::constant(value, call.ty);
         });
-        let body = Body::Query(Arc::new(Planned::new(query, planned.tables.clone())));
+        let explained = planned.explained.clone();
+        let planned = Planned { explained, ..Planned::new(query, planned.tables.clone()) };
+        let body = Body::Query(Arc::new(planned));
         Self { body, ..self.clone() }
     }
 }
