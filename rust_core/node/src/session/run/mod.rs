@@ -143,6 +143,17 @@ impl Sessions {
         if self.begin_cluster_call(below, id, planned) || self.begin_planned(below, id, planned) {
             return;
         }
+        self.begin_unplanned(below, id, planned, parameters);
+    }
+
+    /// Starts a query that has no distributed plan.
+    fn begin_unplanned(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        planned: &Arc<Planned>,
+        parameters: &[Datum],
+    ) {
         let is_analysis = matches!(planned.query.command, Command::Analyze(_));
         let reads_nothing = planned.tables.is_empty() && planned.sequences.is_empty();
         match &planned.point {

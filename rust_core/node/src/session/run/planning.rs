@@ -53,9 +53,10 @@ impl Sessions {
         if !is_distributed && (is_too_large || !self.may_use_workers(below, id)) {
             return false;
         }
-        let reason = match session.pg.settings().has_pushdown() {
-            false => Some("phantom.pushdown is off"),
-            true => is_too_large.then_some("the statement is too large to plan"),
+        let reason = if session.pg.settings().has_pushdown() {
+            is_too_large.then_some("the statement is too large to plan")
+        } else {
+            Some("phantom.pushdown is off")
         };
         if let Some(reason) = reason {
             return self.run_plan(below, id, query, Arc::new(Plan::spanning(reason)));

@@ -9,7 +9,7 @@ use phantom_base::{Error, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
 use phantom_sql::bound::AnalysisMode;
 use phantom_sql::catalog::Table;
 use phantom_sql::execute::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
-use phantom_types::{EvalContext, Meter};
+use phantom_types::{Datum, EvalContext, Meter};
 
 use super::inbox::{Inbox, Parcel};
 use super::placing::{SILENCE_NS, assign, deal, key_ranges};
@@ -77,7 +77,7 @@ impl Drop for Gather {
 /// Why no task of a statement can run on another node, if that is so.
 fn reason_to_stay(query: &Query, flows: &Flows<'_, '_>) -> Option<&'static str> {
     let mut written = query.caller.transaction.iter().flat_map(|it| it.groups.values());
-    let parameter_bytes: usize = query.parameters.iter().map(|it| it.heap_bytes()).sum();
+    let parameter_bytes: usize = query.parameters.iter().map(Datum::heap_bytes).sum();
     if flows.context.replication.named_by_all() & FRAGMENTS == 0 {
         Some("a node of the cluster runs an older release")
     } else if written.any(Written::has_rows) {
