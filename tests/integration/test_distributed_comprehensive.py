@@ -1,0 +1,81 @@
+"""Whole scenarios on real processes: transfers across shards while the cluster is in trouble."""
+
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+import pytest
+from kit.bank import Books, Tellers, audit, open_bank
+from kit.cluster import running_cluster, session, wait_caught_up
+from kit.plans import (
+    DISTRIBUTE_TENANTS,
+    STRATEGIES,
+    TENANTS,
+    is_same_answer,
+    placements,
+    planned_and_spanning,
+)
+from kit.purchases import run_purchase
+from kit.spread import wait_spread
+from kit.steady import settled
+from kit.waiting import result
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+
+class TestDistributedComprehensive:
+    def test_distributed_transaction_with_failures(self, tmp_path):
+        books = Books()
+        with running_cluster(tmp_path) as cluster:
+            open_bank(cluster)
+            gateway, victim, third = cluster.nodes
+            with session(gateway) as db, session(third) as other:
+                failures = {
+                    "UPDATE accounts SET balance = nullif(id, 7)": "23502",
+                    "INSERT INTO accounts SELECT generate_series(59, 99), 0": "23505",
+                    "UPDATE accounts SET balance = 1 / (id - 7)": "22012",
+                }
+                for sql, sqlstate in failures.items():
+                    db.execute("BEGIN; DELETE FROM accounts WHERE id < 5")
+                    assert (result(db, sql), result(db, "SELECT 1")) == (sqlstate, "25P02")
+                    assert result(db, "COMMIT") == "ROLLBACK"
+                db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM accounts")
+                other.execute("UPDATE accounts SET balance = balance")
+                assert result(db, "UPDATE accounts SET balance = 0") == "40001"
+                assert result(other, "SELECT FROM accounts FOR UPDATE NOWAIT") != "55P03"
+                db.execute("ROLLBACK; BEGIN; UPDATE accounts SET balance = 0")
+                assert result(other, "SELECT FROM accounts FOR UPDATE NOWAIT") == "55P03"
+                db.execute("ROLLBACK")
+            with Tellers(cluster, books):
+                books.wait_for(10, through=cluster.nodes)
+                victim.kill()
+                books.wait_for(10, through=[gateway, third])
+            audit([gateway, third], books)
+            assert run_purchase(cluster.nodes, is_refused=True) == ("compensated", [0, 0, 0])
+            assert run_purchase(cluster.nodes, is_refused=False) == ("done", [-7, 0, 7])
+
+    def test_cross_shard_query_with_joins(self, tmp_path):
+        join = "SELECT plan, sum(amount) FROM tenants JOIN events USING (tenant)"
+        with running_cluster(tmp_path) as cluster, session(cluster.nodes[0]) as db:
+            settled(partial(db.execute, TENANTS + DISTRIBUTE_TENANTS))
+            wait_spread(cluster)
+            [pushed] = placements(db, f"{join} GROUP BY 1", analyze=True)
+            assert (pushed["Task Count"], len(pushed["Nodes"])) == (6, 3)
+            [pruned] = placements(db, f"{join} WHERE tenant = 7 GROUP BY 1")
+            assert pruned["Shards Pruned"].count("5 of 6") == 2
+            joins = [sql for sql in STRATEGIES if " JOIN " in sql]
+            expected = {sql: planned_and_spanning(db, sql)[1] for sql in joins}
+
+            def compare():
+                for sql in joins * 3:
+                    found = settled(partial(db.execute, sql)).fetchall()
+                    assert is_same_answer(sql, found, expected[sql]), sql
+
+            for victim in cluster.nodes[1:]:
+                with ThreadPoolExecutor(1) as thread:
+                    comparing = thread.submit(compare)
+                    victim.kill()
+                    comparing.result()
+                victim.start()
+                compare()
+                victim.wait_ready()
+                wait_caught_up(cluster, victim)
