@@ -57,6 +57,8 @@ class Member:
     labels: dict[str, str] = field(default_factory=dict)
     #: Its state in the list of nodes: `joining`, `up` or `draining`.
     membership: str = "up"
+    #: Whether it votes in the system group, and so can become the primary.
+    is_voter: bool = True
 
     @property
     def admin(self) -> Address:
@@ -225,6 +227,7 @@ def _view(body: bytes) -> ClusterView:
             tags=dict(m.get("tags", {})),
             labels=dict(m.get("labels", {})),
             membership=str(m.get("membership", "up")),
+            is_voter=bool(m.get("is_voter", True)),
         )
         for m in answer["members"]
     )

@@ -30,6 +30,7 @@ class Other(NamedTuple):
     is_linked: bool
     position: int | None
     lag_us: int | None
+    is_voter: bool
 
 
 class ShownNode(NamedTuple):
@@ -62,6 +63,8 @@ class Profile(NamedTuple):
     shardless: Sequence[int] = ()
     #: The nodes that hold each set. A set that is not listed is on every node.
     copies: Sequence[tuple[int, Sequence[int]]] = ()
+    #: Whether this node has no vote in the system group.
+    is_learner: bool = False
 
 
 def check_setting(name: str, value: str) -> str:

@@ -74,6 +74,8 @@ class Arrival:
             group = self._node.find_group(number)
             if group is None:
                 obstacles[f"group {number}"] = "its leader has not added this node yet"
+            elif group.is_installing:
+                obstacles[f"group {number}"] = "this node is receiving a snapshot"
             elif not group.leader:
                 obstacles[f"group {number}"] = "it has no leader"
         return obstacles

@@ -132,7 +132,17 @@ class NodeHealth:
         shardless = [entry.id for entry in live if entry.state != NodeState.UP]
         why = _waiting_for(self.missing)
         return Profile(
-            phase, why, described, tags, own.lag, others, settings, members, shardless, copies
+            phase,
+            why,
+            described,
+            tags,
+            own.lag,
+            others,
+            settings,
+            members,
+            shardless,
+            copies,
+            is_learner=not own.is_voter,
         )
 
     def _shown(self, seen: Seen) -> ShownNode:
@@ -157,6 +167,7 @@ class NodeHealth:
             is_linked=seen.state not in AWAY,
             position=position,
             lag_us=seen.lag.ms * 1_000 if seen.lag else None,
+            is_voter=seen.is_voter,
         )
 
     def metrics(self) -> tuple[bytes, str]:
@@ -198,6 +209,7 @@ class NodeHealth:
             read_port=report.read_port if report else 0,
             version=report.software if report else "",
             tags=_tags(seen),
+            is_voter=seen.is_voter,
             labels=dict(entry.labels) if entry else {},
             membership=str(entry.state if entry else NodeState.REMOVED),
         )
@@ -252,6 +264,6 @@ def _replication(other: Other) -> dict[str, object]:
         "application_name": other.name,
         "client_addr": other.host,
         "state": "catchup" if other.lag_us is None else "streaming",
-        "sync_state": "quorum",
-        "sync_priority": 1,
+        "sync_state": "quorum" if other.is_voter else "async",
+        "sync_priority": int(other.is_voter),
     }

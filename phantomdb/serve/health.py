@@ -51,6 +51,8 @@ class MemberHealth:
     labels: dict[str, str] = field(default_factory=dict)
     #: Its state in the list of nodes: `joining`, `up` or `draining`.
     membership: str = "joining"
+    #: Whether it votes in the system group.
+    is_voter: bool = False
 
 
 @dataclass(frozen=True, slots=True)

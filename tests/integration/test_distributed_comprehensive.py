@@ -1,11 +1,15 @@
 """Whole scenarios on real processes: transfers across shards while the cluster is in trouble."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 
 import pytest
+from kit.availability import command
 from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import running_cluster, session, wait_caught_up
+from kit.cluster import WAIT_S, running_cluster, session, wait_caught_up
+from kit.members import running, wait_members, wait_state, wait_voters
 from kit.plans import (
     DISTRIBUTE_TENANTS,
     STRATEGIES,
@@ -15,6 +19,7 @@ from kit.plans import (
     planned_and_spanning,
 )
 from kit.purchases import run_purchase
+from kit.rebalancing import wait_moved, wait_no_strays
 from kit.spread import wait_spread
 from kit.steady import settled
 from kit.waiting import result
@@ -23,6 +28,45 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 
 class TestDistributedComprehensive:
+    def test_node_failure_and_recovery(self, tmp_path: Path, record_property) -> None:
+        books = Books()
+        with running_cluster(tmp_path) as cluster:
+            first, second, third = cluster.nodes
+            open_bank(cluster)
+            with Tellers(cluster, books):
+                books.wait_for(20)
+                cluster.add("--labels", "size=small", "--memory", "32MiB")
+
+                # A crash: the node recovers from the log.
+                second.kill()
+                began = time.monotonic()
+                wait_state(running(cluster), second, "unreachable")
+                record_property("failure_seen_by_all_s", time.monotonic() - began)
+                books.wait_for(10, through=[first, third])
+                second.start()
+                second.wait_ready()
+                wait_members(cluster.nodes)
+                books.wait_for(10, through=[second])
+
+                # A lost disk: a new node takes the name, and gets copies from the others.
+                wait_moved(first, on=cluster.nodes)
+                third.kill()
+                cluster.add("--replace", name=third.name)
+                wait_members(running(cluster))
+                wait_voters(running(cluster), 3)
+                wait_moved(first, on=running(cluster))
+
+                removed = command(first, "node", "remove", second.name, "--yes")
+                assert removed.returncode == 0, removed.stderr
+                assert second.wait_stopped(WAIT_S) == 0
+                books.wait_for(10, through=[first])
+            wait_members(running(cluster))
+            wait_no_strays(running(cluster))
+            audit(running(cluster), books)
+            # The two nodes that joined have everything between them.
+            first.kill()
+            audit(running(cluster), books)
+
     def test_distributed_transaction_with_failures(self, tmp_path):
         books = Books()
         with running_cluster(tmp_path) as cluster:

@@ -1,12 +1,24 @@
 """The components of a cluster, one test each, on real processes and through unmodified clients."""
 
 from functools import partial
+from pathlib import Path
+from uuid import uuid4
 
 import pytest
+from kit.availability import command, wait_decided
 from kit.bank import ACCOUNTS, Books, Tellers, audit, open_bank
-from kit.cluster import running_cluster, session
+from kit.cluster import (
+    ROWS_GROUP,
+    WAIT_S,
+    leader_of,
+    running_cluster,
+    session,
+    wait_caught_up,
+    wait_until,
+)
 from kit.databases import fresh_database
 from kit.gauges import metric
+from kit.members import listed, own_rows, refusal, running, wait_members, wait_state, wait_voters
 from kit.plans import (
     DISTRIBUTE_TENANTS,
     STRATEGIES,
@@ -18,13 +30,108 @@ from kit.purchases import run_purchase
 from kit.spread import shard_of
 from kit.steady import settled
 
+from phantomdb.client.processes import COMMAND, NodeProcess
+
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 SEVERAL_GROUPS = 'phantomdb_commits_total{path="several_groups"}'
 MOVE = "UPDATE accounts SET balance = balance + $1 WHERE id = $2"
 
 
+def execute(node: NodeProcess, statement: str) -> None:
+    """Run a statement that may be run twice."""
+    with session(node) as db:
+        settled(lambda: db.execute(statement))
+
+
+def insert(node: NodeProcess, first: int, last: int, size_bytes: int = 1) -> None:
+    rows = f"SELECT k, repeat('x', {size_bytes}) FROM generate_series({first}, {last}) k"
+    execute(node, f"INSERT INTO t {rows} ON CONFLICT DO NOTHING")
+
+
+def wait_count(node: NodeProcess, count: int) -> None:
+    """Wait until a node's own replica has so many rows."""
+    query = "SELECT count(*) FROM t"
+    wait_until(node, f"{node.name} has {count} rows", lambda: own_rows(node, query) == [(count,)])
+
+
 class TestDistributedIntegration:
+    def test_cluster_management(self, tmp_path: Path) -> None:
+        # Beacons stay on the loopback interface, which the peer listeners are bound to.
+        lan = f"lan:test-{uuid4().hex}"
+        with running_cluster(tmp_path, nodes=1) as cluster:
+            [first] = cluster.nodes
+            first.stop()
+            first.start("--join", lan)
+            first.wait_ready()
+            execute(first, "CREATE TABLE t AS SELECT 7 AS v")
+
+            file = tmp_path / "peers"
+            ways = (str(first.peer), f"dns:localhost:{first.peer.port}", lan, f"file:{file}")
+            for number, join in enumerate(ways):
+                cluster.add("--labels", f"way={number}", join=join, wait=False)
+            file.write_text(f"{cluster.nodes[1].peer}\n")
+            for node in cluster.nodes[1:]:
+                node.wait_ready()
+                assert own_rows(node, "SELECT v FROM t") == [(7,)]
+            wait_members(cluster.nodes)
+            for node in cluster.nodes:
+                labels = {name: it.labels.get("way") for name, it in listed(node).items()}
+                assert labels == {"n1": None, "n2": "0", "n3": "1", "n4": "2", "n5": "3"}
+            wait_decided(first, "n5 has joined", "--join")
+
+            victim = wait_voters(cluster.nodes, 3)[-1]
+            victim.kill()
+            wait_state(running(cluster), victim, "unreachable")
+            victim.start()
+            victim.wait_ready()
+            wait_members(cluster.nodes)
+
+            removed = command(first, "node", "remove", victim.name, "--yes")
+            assert removed.returncode == 0, removed.stderr
+            assert victim.wait_stopped(WAIT_S) == 0
+            wait_members(running(cluster))
+            wait_voters(running(cluster), 3)
+            victim.start()
+            assert f"{victim.name} was removed" in refusal(victim)
+
+    def test_consensus_and_replication(self, tmp_path: Path) -> None:
+        with running_cluster(
+            tmp_path, nodes=5, command=(*COMMAND, "--log-retention", "8MiB")
+        ) as cluster:
+            voters = wait_voters(cluster.nodes, 3)
+            learner, other = (node for node in cluster.nodes if node not in voters)
+            execute(learner, "CREATE TABLE IF NOT EXISTS t (k int PRIMARY KEY, v text)")
+            insert(learner, 1, 100)
+            for node in cluster.nodes:
+                wait_count(node, 100)
+
+            # Three of the five elect another leader, and commit.
+            old = leader_of(cluster, ROWS_GROUP)
+            old.kill()
+            other.kill()
+            assert leader_of(cluster, ROWS_GROUP, without=[old]) in voters
+            insert(learner, 101, 200)
+
+            # After a short absence the log is enough.
+            for node in (old, other):
+                start = len(node.log.read_text())
+                node.start()
+                node.wait_ready()
+                wait_count(node, 200)
+                assert "snapshot_installed" not in node.log.read_text()[start:]
+
+            # After a long one it has been released.
+            old.kill()
+            for first in range(201, 601, 20):
+                insert(learner, first, first + 19, size_bytes=100_000)
+            start = len(old.log.read_text())
+            old.start()
+            old.wait_ready()
+            wait_caught_up(cluster, old)
+            wait_count(old, 600)
+            assert f"snapshot_installed of group {ROWS_GROUP}" in old.log.read_text()[start:]
+
     def test_distributed_transactions(self, tmp_path):
         books = Books()
         with running_cluster(tmp_path) as cluster:

@@ -7,6 +7,7 @@ from pathlib import Path
 import psycopg
 import pytest
 from kit.cluster import running_cluster, session
+from kit.members import wait_members
 from upgrade import workload
 from upgrade.record import psql
 
@@ -17,6 +18,13 @@ ARCHIVES = sorted(
     for file in Path(__file__).parent.glob("*/*.tar.xz")
     if (file.parent / "interface.json").exists()
 )
+
+
+def extract(archive: Path, folder: Path) -> dict[str, list[str]]:
+    """Unpack a release's nodes, and return the answers that it gave."""
+    with tarfile.open(archive) as tar:
+        tar.extractall(folder, filter="data")
+    return json.loads(archive.with_name(archive.name.replace("tar.xz", "json")).read_text())
 
 
 def check_answers(node: NodeProcess, expected: dict[str, list[str]]) -> None:
@@ -58,9 +66,7 @@ def check_rules(node: NodeProcess, schema: str) -> None:
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda file: f"{file.parent.name}-{file.name}")
 def test_a_cluster_of_a_release_opens_whole(archive: Path, tmp_path: Path) -> None:
-    with tarfile.open(archive) as tar:
-        tar.extractall(tmp_path, filter="data")
-    expected = json.loads(archive.with_name(archive.name.replace("tar.xz", "json")).read_text())
+    expected = extract(archive, tmp_path)
     with running_cluster(tmp_path) as cluster:
         for node in cluster.nodes:
             check_answers(node, expected)
@@ -70,6 +76,19 @@ def test_a_cluster_of_a_release_opens_whole(archive: Path, tmp_path: Path) -> No
             check_answers(node, stale)
         for node, schema in zip(cluster.nodes, workload.SCHEMAS, strict=False):
             check_rules(node, schema)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", sorted({file.parent.name for file in ARCHIVES}))
+def test_a_cluster_of_a_release_is_upgraded_and_then_grows(release: str, tmp_path: Path) -> None:
+    expected = extract(Path(__file__).parent / release / "killed.tar.xz", tmp_path)
+    with running_cluster(tmp_path) as cluster:
+        wait_members(cluster.nodes)
+        joiner = cluster.add()
+        wait_members(cluster.nodes)
+        stale = {f"SET phantom.follower_reads = bounded; {it}": expected[it] for it in expected}
+        check_answers(joiner, expected | stale)
+        check_rules(joiner, "logged")
 
 
 def test_both_kinds_of_a_release_are_recorded() -> None:

@@ -23,9 +23,12 @@ class Choice:
 
 
 def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: int) -> Choice:
-    """Choose the eligible member with the least lag. If `wanted` names one, only that counts."""
+    """Choose the eligible voter with the least lag. If `wanted` names one, only that counts."""
     others = [member for member in members if member.node != former]
-    against = {it.name: _objection(it, wanted, lag_bytes_max) for it in others}
+    against = {
+        it.name: _objection(it, wanted, lag_bytes_max) if it.is_voter else "it does not vote"
+        for it in others
+    }
     fit = [member for member in others if not against[member.name]]
     chosen = min(fit, key=lambda it: (it.lag, it.node), default=None)
     rest = [member.name for member in others if member is not chosen]

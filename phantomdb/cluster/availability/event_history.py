@@ -53,6 +53,8 @@ class EventHistory:
         self._roster = roster
         self._waiting: deque[Entry] = deque(maxlen=_WAITING_MAX)
         self._states: dict[str, str] = {}
+        #: The members at the last check that found a leader.
+        self._members = node.members
         #: The last leader that was known, its term, and when.
         self._leader, self._term, self._led_at = 0, 0, trio.current_time()
         self._is_lost = False
@@ -90,6 +92,7 @@ class EventHistory:
             self._note("primary", own.name, "is the primary", why)
         self._leader, self._term, self._led_at = system.leader, system.term, trio.current_time()
         self._is_lost, self._transfers = False, transfers
+        self._note_membership(is_primary=system.leader == own.node)
         for member in self._roster.members():
             if member.state == "starting" or member.report is None:
                 continue
@@ -100,6 +103,20 @@ class EventHistory:
             if system.leader == own.node and is_news:
                 why = _BECAUSE.get(member.state, "it reported this state")
                 self._note("member", member.name, f"is {member.state}", why)
+
+    def _note_membership(self, *, is_primary: bool) -> None:
+        before, now = self._members, self._node.members
+        self._members = now
+        for number in sorted(before.keys() - now.keys()):
+            name, _ = before[number]
+            self._states.pop(name, None)
+            is_replaced = any(other == name for other, _ in now.values())
+            if is_primary:
+                why = "a new node has replaced it" if is_replaced else "an operator asked for it"
+                self._note("member", name, "was removed", why)
+        for number in sorted(now.keys() - before.keys()) if is_primary else ():
+            name, address = now[number]
+            self._note("member", name, "has joined", f"it was started at {address} with --join")
 
     def _note(self, kind: str, subject: str, what: str, why: str) -> None:
         logger.info("%s %s", subject, what, extra={"fields": {"event": kind}})

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 import trio
 
-from phantomdb.catalog.keys import ROWS_GROUP
+from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.cluster.availability.absences import Absences
 from phantomdb.cluster.availability.lag import LagMeter
 from phantomdb.cluster.disks import Disks, is_stalled
@@ -38,6 +38,8 @@ class Seen:
     name: str
     state: str
     report: NodeReport | None
+    #: Whether it votes in the system group.
+    is_voter: bool = True
 
     @property
     def lag(self) -> Lag | None:
@@ -164,4 +166,5 @@ class Roster:
         else:
             state = "degraded" if disk.is_short else "running"
         name, _ = self._node.members.get(number, (f"node {number}", ""))
-        return Seen(number, name, state, report)
+        system = self._node.find_group(SYSTEM_GROUP)
+        return Seen(number, name, state, report, system is not None and number in system.voters)

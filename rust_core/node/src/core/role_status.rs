@@ -21,9 +21,9 @@ impl NodeCore {
             is_primary: leased.is_some(),
             term: replication.term(GroupId::SYSTEM),
             hlc: leased.unwrap_or_else(|| replication.hlc()),
-            has_leaders: [GroupId::SYSTEM, GroupId::ROWS]
-                .into_iter()
-                .all(|group| replication.leader(group) != NodeId::NONE),
+            has_leaders: [GroupId::SYSTEM, GroupId::ROWS].into_iter().all(|group| {
+                replication.leader(group) != NodeId::NONE && replication.is_readable(group)
+            }),
             position,
             newest,
             disk_waits_ns: self.disk.oldest(),

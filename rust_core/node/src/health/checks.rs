@@ -54,13 +54,16 @@ impl Health<'_> {
         let replica = takes_reads
             && self.is_near(request)
             && self.profile.lag.is_some_and(|(_, ms)| ms <= LAG_MS_MAX);
+        let is_voter = !self.profile.is_learner;
         let (holds, routes) = match request.path.as_str() {
             "/" | "/primary" | "/read-write" | "/master" | "/leader" => (primary, true),
-            // Every member is a voter, so every replica is synchronous.
-            "/replica" | "/sync" | "/synchronous" | "/quorum" => (replica, true),
-            "/async" | "/asynchronous" | "/standby-leader" | "/standby_leader" => (false, true),
+            "/replica" => (replica, true),
+            // Commits wait for a majority of the voters, and never for a learner.
+            "/sync" | "/synchronous" | "/quorum" => (replica && is_voter, true),
+            "/async" | "/asynchronous" => (replica && !is_voter, true),
+            "/standby-leader" | "/standby_leader" => (false, true),
             "/read-only-sync" | "/read-only-synchronous" | "/read-only-quorum" => {
-                (primary || replica, true)
+                (primary || replica && is_voter, true)
             }
             "/read-only" => (primary || takes_reads && self.is_near(request), true),
             "/writable" => (is_fit && has_leaders, true),
@@ -204,6 +207,7 @@ mod tests {
             reads("/replica /replica?lag=1kB /replica?lag=1s ")
         );
         assert_eq!(passed(|_, it, _| it.lag = Some((0, LAG_MS_MAX + 1))), reads(""));
+        assert_eq!(passed(|_, it, _| it.is_learner = true), reads("/replica /async "));
         assert_eq!(passed(|_, it, _| it.lag = None), reads(""));
         assert_eq!(
             passed(|_, it, _| it.tags = tag("zone", "a")),

@@ -35,8 +35,8 @@ pub struct RoleStatus {
     pub term: Term,
     /// The time of this status. Of two primaries, the one with the later term has later times.
     pub hlc: Timestamp,
-    /// Whether groups 1 and 2 have leaders. Shard groups do not count: they are added, and change leaders, in
-    /// normal operation, and they have the same members.
+    /// Whether groups 1 and 2 have leaders, and are not installing a snapshot here. Shard groups do not
+    /// count: they are added, and change leaders, in normal operation.
     pub has_leaders: bool,
     /// Bytes of all entries that are applied.
     pub position: u64,
@@ -83,6 +83,8 @@ pub struct Profile {
     pub shardless: Vec<u32>,
     /// The nodes that hold a copy of each shard's set.
     pub copies: Map<u32, Vec<u32>>,
+    /// Whether this node has no vote in the system group.
+    pub is_learner: bool,
 }
 
 impl Profile {
@@ -98,13 +100,14 @@ impl Profile {
     /// `22023` for bytes that do not decode.
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
         let mut input = Decoder::new(bytes);
-        let other = |(node, name, host, is_linked, position, lag_us)| ShownReplica {
+        let other = |(node, name, host, is_linked, position, lag_us, is_voter)| ShownReplica {
             node,
             name,
             host,
             is_linked,
             position,
             lag_us,
+            is_voter,
         };
         let member = |(node, name, host, port, is_active, linked)| ShownNode {
             node,
@@ -131,6 +134,7 @@ impl Profile {
                 members: input.decode::<Vec<_>>()?.into_iter().map(member).collect(),
                 shardless: input.decode()?,
                 copies: input.decode::<Vec<_>>()?.into_iter().collect(),
+                is_learner: input.decode()?,
             })
         };
         read().map_err(|error| {

@@ -25,6 +25,8 @@ pub struct ShownReplica {
     pub position: Option<i64>,
     /// How old what it has may be, in microseconds; `None` before it has caught up once.
     pub lag_us: Option<i64>,
+    /// Whether it votes in the system group.
+    pub is_voter: bool,
 }
 
 /// The rows of `pg_stat_replication`: one for each that is linked. A node tells one position, that which all
@@ -41,6 +43,8 @@ pub fn replication(replicas: &[ShownReplica]) -> Result<EncodedRows> {
             ("client_addr", (&replica.host).into()),
             ("state", if replica.lag_us.is_some() { "streaming" } else { "catchup" }.into()),
             ("replay_lag", replica.lag_us.into()),
+            ("sync_priority", i32::from(replica.is_voter).into()),
+            ("sync_state", if replica.is_voter { "quorum" } else { "async" }.into()),
         ];
         let steps = ["sent_lsn", "write_lsn", "flush_lsn", "replay_lsn"];
         row.extend(steps.map(|step| (step, replica.position.into())));
