@@ -9,6 +9,7 @@ assert core.take("adopt") == [(7, 2, 1, NAME, 0, None)]
 
 from collections.abc import Callable
 from typing import Any, cast
+from unittest.mock import patch
 
 import cbor2
 from kit.fake_world import FakeWorld
@@ -48,7 +49,9 @@ class FakeCore:
 
     def node(self, reactor: Reactor, number: int = 1, *, incarnation: int = 1) -> Node:
         """Return a node over this, of a cluster of three."""
-        return Node(reactor, identity(number, incarnation=incarnation), PLACEMENT)
+        # The extension's Redis listener takes only a real reactor.
+        with patch.object(_core, "Resp"):
+            return Node(reactor, identity(number, incarnation=incarnation), PLACEMENT)
 
     def __getattr__(self, command: str) -> Callable[..., None]:
         """Record any command."""
