@@ -184,6 +184,12 @@ class Reactor:
     def commit(self, number: int, commands: bytes) -> None:
         """Carry out commands for a commit across shards: CBOR [[action, [group..]]..]."""
 
+    def search(self, token: int, group: int, table: tuple[int, int], request: bytes) -> None:
+        """Search a local shard replica of a table, by OID and version. Ends with JSON."""
+
+    def search_indexes(self, token: int) -> None:
+        """Ends with the state of each local search index."""
+
     def lock_waits(self, token: int) -> None:
         """Collect lock waits from all leaders.
 
@@ -295,3 +301,13 @@ class Resp:
     def touch(self, ids: list[bytes]) -> None: ...
     def uses(self, ids: list[bytes]) -> list[tuple[int, int]]: ...
     def counters(self) -> list[tuple[str, int]]: ...
+
+@final
+class SearchMapping:
+    """The fields of a search index."""
+
+    def __new__(cls, text: str) -> SearchMapping: ...
+    def check(
+        self, documents: list[bytes]
+    ) -> list[tuple[str | None, list[tuple[str, str]]] | None]:
+        """Return for each document its error and its unmapped paths, or `None` for neither."""

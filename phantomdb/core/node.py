@@ -59,6 +59,7 @@ class Node:
     def __init__(self, reactor: Reactor, identity: bytes, placement: bytes) -> None:
         """`identity` and `placement` are CBOR, from the `NodeCore` methods of those names."""
         self._reactor = reactor
+        self.reactor = reactor
         self._core = reactor.core
         #: The Redis listener.
         self.resp = Resp(reactor.core)

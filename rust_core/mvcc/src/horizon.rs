@@ -147,6 +147,24 @@ impl Horizon {
         Reading { horizon: Arc::clone(self), at, behind: Some(group), sight }
     }
 
+    /// Registers a read at the newest timestamp at or below which nothing more can commit in a replica: its
+    /// applied version, or less while parts are prepared.
+    pub fn read_settled(self: &Arc<Self>, group: GroupId) -> Reading {
+        let mut state = self.0.lock();
+        let applied = state.applied.get(&group).copied().unwrap_or_default();
+        let at = state.oldest_vote(group).map_or(applied, |vote| applied.min(vote.previous()));
+        *state.behind.entry(group).or_default().entry(at).or_default() += 1;
+        let sight = state.sight(group, at, &Arc::default());
+        Reading { horizon: Arc::clone(self), at, behind: Some(group), sight }
+    }
+
+    /// The votes of a group's prepared parts, oldest first.
+    pub fn votes(&self, group: GroupId) -> Vec<Timestamp> {
+        let state = self.0.lock();
+        let votes = state.prepared.range((group, Timestamp::MIN)..=(group, Timestamp::MAX));
+        votes.map(|(_, vote)| *vote).collect()
+    }
+
     /// The newest applied version of a group; `None` if unknown, or if the group cannot be read there.
     pub fn newest_applied(&self, group: GroupId) -> Option<Timestamp> {
         let state = self.0.lock();

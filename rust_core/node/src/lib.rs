@@ -6,7 +6,8 @@
 //!   which routes this node's statements to leaders; and `session`, which serves clients. Each
 //!   depends only on the layers below it.
 //! - `span` runs statements over several groups, and `commit` commits transactions across them.
-//! - `core` drives them all. `catalog` holds the applied table descriptors. `health` answers load
+//! - `core` drives them all. `catalog` holds the applied table descriptors, and `indexes` the search
+//!   indexes. `health` answers load
 //!   balancers.
 //! - `frame`, `link` and `columns` carry bytes between nodes. `runtime` provides the worker
 //!   threads, or job queues in their place in a simulation.
@@ -106,6 +107,7 @@ pub mod core;
 pub mod frame;
 pub mod gateway;
 pub mod health;
+mod indexes;
 pub mod leader;
 pub mod link;
 pub mod replication;

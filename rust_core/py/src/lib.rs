@@ -6,6 +6,7 @@
 mod node;
 mod reactor;
 mod resp;
+mod search;
 mod security;
 
 use phantom_sql::catalog::Sharding;
@@ -36,6 +37,7 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(shard_of_text, module)?)?;
     module.add_class::<resp::Resp>()?;
     module.add_class::<node::NodeCore>()?;
+    module.add_class::<search::SearchMapping>()?;
     module.add_class::<security::Security>()?;
     module.add_class::<reactor::Reactor>()
 }

@@ -228,6 +228,14 @@ impl Reactor {
         self.say(Command::Commit(number, commands));
     }
 
+    fn search(&self, token: u64, group: u64, table: (u32, u32), request: &[u8]) {
+        self.say(Command::Search(token, GroupId(group), table, request.to_vec()));
+    }
+
+    fn search_indexes(&self, token: u64) {
+        self.say(Command::SearchIndexes(token));
+    }
+
     fn lock_waits(&self, token: u64) {
         self.say(Command::LockWaits(token));
     }

@@ -155,6 +155,10 @@ pub enum Command {
     Commit(u64, Vec<u8>),
     /// Collects the lock waits of all groups: a token.
     LockWaits(u64),
+    /// Searches a local shard replica: a token, the group, the table's OID and version, and JSON.
+    Search(u64, GroupId, (u32, u32), Vec<u8>),
+    /// Asks for the state of the local search indexes: a token.
+    SearchIndexes(u64),
     /// Fails a waiting request with `40P01`: a token, its group, its transaction, its number.
     BreakDeadlock(u64, GroupId, [u8; 16], u64),
     /// Begins elections.

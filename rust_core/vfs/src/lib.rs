@@ -42,7 +42,7 @@ pub enum FileClass {
     Lock,
     /// A file that is removed at open.
     Temp,
-    /// A file that a flush hook derives from rows.
+    /// A segment of an index that is derived from rows.
     Derived,
 }
 
@@ -82,6 +82,14 @@ pub trait Lock: Send + Sync {}
 
 /// An open file, shared by reference between threads.
 pub type File = Box<dyn VfsFile>;
+
+/// The content of a file.
+pub enum Mapped {
+    /// Mapped into memory.
+    Real(memmap2::Mmap),
+    /// Read into memory.
+    Copied(Vec<u8>),
+}
 
 /// A file system. Paths are used as given.
 pub trait Vfs: Send + Sync {
@@ -132,6 +140,19 @@ pub trait VfsFile: Send + Sync {
     fn allocate(&self, at: u64, len: u64) -> io::Result<()>;
     /// Gives the page cache an access hint; never fails.
     fn advise(&self, advice: Advice, at: u64, len: u64);
+    /// The whole content of a file that is never written again. A real file is mapped into memory, and stays
+    /// readable after its removal; any other is copied.
+    fn map(&self) -> io::Result<Mapped> {
+        let mut bytes = vec![0; self.len()? as usize];
+        let mut done = 0;
+        while let Some(rest) = bytes.get_mut(done..).filter(|rest| !rest.is_empty()) {
+            match self.read_at(rest, done as u64)? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                read => done += read,
+            }
+        }
+        Ok(Mapped::Copied(bytes))
+    }
 }
 
 /// Fills `buffer` completely; `UnexpectedEof` if the file ends first.

@@ -156,6 +156,12 @@ impl VfsFile for RealFile {
         Ok(rustix::fs::fallocate(&self.0, FallocateFlags::empty(), at, len)?)
     }
 
+    #[expect(unsafe_code, reason = "mapping a file is unsafe; see the SAFETY comment")]
+    fn map(&self) -> io::Result<crate::Mapped> {
+        // SAFETY: the caller never writes the file again, and the data directory is private and locked.
+        Ok(crate::Mapped::Real(unsafe { memmap2::Mmap::map(&self.0) }?))
+    }
+
     fn advise(&self, advice: Advice, at: u64, len: u64) {
         let advice = match advice {
             Advice::Sequential => rustix::fs::Advice::Sequential,

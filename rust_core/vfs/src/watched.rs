@@ -138,6 +138,9 @@ impl VfsFile for WatchedFile {
     fn allocate(&self, at: u64, len: u64) -> io::Result<()> {
         self.pending.during(|| self.file.allocate(at, len))
     }
+    fn map(&self) -> io::Result<crate::Mapped> {
+        self.file.map()
+    }
     fn advise(&self, advice: Advice, at: u64, len: u64) {
         self.file.advise(advice, at, len);
     }

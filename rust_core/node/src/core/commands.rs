@@ -177,6 +177,20 @@ impl NodeCore {
         sessions.role(&below, name, from)
     }
 
+    // Search.
+
+    /// Searches the local replica of a shard of a table, by OID and version; the result arrives in `Effects::rows`.
+    pub fn search(&mut self, token: u64, group: GroupId, table: (u32, u32), request: &[u8]) {
+        if self.indexes.search(token, (group, table), request, &self.replication) {
+            self.ask_barrier(group, self.clock.monotonic_ns(), Purpose::Search(token));
+        }
+    }
+
+    /// The state of the search indexes of the local replicas, as an outcome in CBOR.
+    pub fn search_indexes(&mut self) -> Vec<u8> {
+        self.indexes.status(&self.replication)
+    }
+
     // Sessions.
 
     /// Opens a session of the given protocol for a client at address `from`.

@@ -53,8 +53,9 @@ use crate::commit::{self, Records};
 use crate::control::{self, NodeSettings};
 use crate::gateway::{self, Gateway, Parts};
 use crate::health::EPOCH_US;
+use crate::indexes::{self, Indexes, Surroundings};
 use crate::leader::{Commits, Input, Shared};
-use crate::replication::{self, Both, Replication};
+use crate::replication::{self, Both, Observer, Replication};
 use crate::runtime::real::trim;
 use crate::runtime::{Pool, Runtime};
 use crate::session::{Below, Logins, SessionEvent, SessionId, Sessions};
@@ -107,6 +108,7 @@ pub struct NodeCore {
     spans: Spans,
     span_resources: Resources,
     remote_reads: RemoteReads,
+    indexes: Indexes,
     announcements: carry::Announcements,
     commits: commit::Commits,
     parts: Parts,
@@ -127,6 +129,43 @@ pub struct NodeCore {
     /// When the sessions' view of whether this node is the primary is next refreshed.
     role_until: Nanos,
     opened_at: Nanos,
+}
+
+/// The state that follows the applied batches.
+struct Observed {
+    catalog: Catalog,
+    horizon: Arc<Horizon>,
+    commits: Arc<Commits>,
+    parts: Records,
+    watcher: indexes::Watcher,
+}
+
+impl Observed {
+    /// The state before any batch, and the observer that keeps it up to date.
+    fn new() -> (Self, Box<dyn Observer>) {
+        let (catalog, horizon, commits, watcher) = Default::default();
+        let parts = Records::new(Arc::clone(&horizon));
+        let it = Self { catalog, horizon, commits, parts, watcher };
+        let records = RecordWatcher(Arc::clone(&it.horizon), Arc::clone(&it.commits));
+        // Indexes note keys before readers see them. A part stays prepared until all others have seen its rows.
+        let first = Both(Box::new(it.watcher.clone()), it.catalog.watcher());
+        let last = Both(Box::new(records), Box::new(it.parts.clone()));
+        (it, Box::new(Both(Box::new(first), Box::new(last))))
+    }
+}
+
+fn replication_settings(
+    settings: &NodeSettings,
+    observer: Box<dyn Observer>,
+) -> replication::Settings {
+    replication::Settings {
+        memory_bytes: settings.memory_bytes,
+        cores: settings.cores,
+        log_bytes_max: settings.log_bytes_max,
+        limits: phantom_raft::Limits::of(settings.network),
+        observer,
+        ..replication::Settings::default()
+    }
 }
 
 /// Gives a node's sessions their clock, randomness and login secrets.
@@ -160,34 +199,16 @@ impl NodeCore {
     ) -> Result<Self, Error> {
         // A slow spill delays only its query, so it does not count as a stalled disk.
         let spills = spill::SpillDirectory::new(Arc::clone(&fs), dir);
-        let watched = WatchedFs::new(fs, Arc::clone(&clock));
+        let watched = WatchedFs::new(Arc::clone(&fs), Arc::clone(&clock));
         let (disk, opened_at) = (watched.pending(), clock.monotonic_ns());
-        let catalog = Catalog::default();
-        let horizon = Arc::<Horizon>::default();
-        let commits = Arc::<Commits>::default();
-        let records = RecordWatcher(Arc::clone(&horizon), Arc::clone(&commits));
-        let parts = Records::new(Arc::clone(&horizon));
-        // A part stays marked as prepared until the other observers have seen its rows.
-        let observer =
-            Both(Box::new(Both(catalog.watcher(), Box::new(records))), Box::new(parts.clone()));
-        let elections = SeededRandom::new(random.next_u64());
-        let opened = replication::Settings {
-            memory_bytes: settings.memory_bytes,
-            cores: settings.cores,
-            log_bytes_max: settings.log_bytes_max,
-            limits: phantom_raft::Limits::of(settings.network),
-            observer: Box::new(observer),
-            ..replication::Settings::default()
-        };
-        let replication = Replication::open(
-            Arc::new(watched),
-            dir,
-            opened,
-            Arc::clone(&runtime),
-            Arc::clone(&clock),
-            Box::new(elections),
-        )
-        .map_err(|error| answer(&error))?;
+        let (Observed { catalog, horizon, commits, parts, watcher: written }, observer) =
+            Observed::new();
+        let elections = Box::new(SeededRandom::new(random.next_u64()));
+        let opened = replication_settings(settings, observer);
+        let (workers, time) = (Arc::clone(&runtime), Arc::clone(&clock));
+        let replication =
+            Replication::open(Arc::new(watched), dir, opened, workers, time, elections)
+                .map_err(|error| answer(&error))?;
         let node = replication.node();
         let engine = Arc::clone(replication.engine());
         catalog.place(groups::placement(&replication));
@@ -204,6 +225,8 @@ impl NodeCore {
         shared.random = SeededRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.clock = Some(Arc::clone(&clock));
+        let indexes =
+            Indexes::new(Surroundings::beside(&shared, fs, &runtime, &clock, written), dir);
         let remote_reads = RemoteReads::new(&runtime, of_query.clone());
         let span_resources =
             Resources::beside(&mut shared, &runtime, &clock, remote_reads.fetchers());
@@ -217,6 +240,7 @@ impl NodeCore {
             spans: Spans::new(&runtime, settings.intents_from_bytes),
             span_resources,
             remote_reads,
+            indexes,
             announcements: carry::Announcements::new(&runtime),
             commits: commit::Commits::new(parts),
             sessions,
@@ -356,6 +380,7 @@ impl NodeCore {
         moved |= self.carry(now);
         self.poll_shard_work(now);
         self.report_shard_work(now);
+        self.indexes.poll(&self.replication, now, &mut self.pending.rows);
         let parts_wait = self.flush();
         let retry = (parts_wait || self.barriers.has_waiting()).then_some(now + ASK_AGAIN_NS);
         let wake = [
@@ -364,6 +389,7 @@ impl NodeCore {
             self.sessions.next_deadline(),
             self.spans.next_deadline(),
             self.commits.next_deadline(),
+            self.indexes.next_deadline(),
             retry,
         ];
         (now, moved, wake.into_iter().flatten().min())
@@ -403,6 +429,7 @@ impl NodeCore {
                     };
                     self.pending.rows.push((token, outcome));
                 }
+                Purpose::Search(token) => self.indexes.barrier_ended(token, result),
                 Purpose::Catalog(wait) => {
                     let (sessions, mut below) = self.split(self.clock.monotonic_ns());
                     sessions.catalog_is_new(&mut below, wait, result);

@@ -54,6 +54,8 @@ pub enum Pool {
     Parse,
     /// File work beside flushes: removal of log segments.
     Background,
+    /// Builds and merges of search indexes, which may take long.
+    Index,
 }
 
 /// A continuing source of work, shared by all threads that serve it.
@@ -138,6 +140,14 @@ impl Runtime {
         match &self.mode {
             Mode::Threads(threads) => threads.submit_turns(steps),
             Mode::Inline(inline) => inline.submit_turns(steps),
+        }
+    }
+
+    /// Like `submit_turns`, for the pool of indexes if that is named.
+    pub fn submit_turns_to(&self, pool: Pool, steps: Steps) {
+        match (&self.mode, pool) {
+            (Mode::Threads(threads), Pool::Index) => threads.index.push(steps),
+            _ => self.submit_turns(steps),
         }
     }
 

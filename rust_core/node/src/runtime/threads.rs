@@ -72,6 +72,7 @@ pub struct Threads {
     sql: Arc<JobQueue>,
     parse: Arc<ParseQueue>,
     background: Arc<JobQueue>,
+    pub(super) index: Arc<JobQueue>,
 }
 
 impl Threads {
@@ -84,10 +85,12 @@ impl Threads {
             sql: queue(),
             parse: Arc::default(),
             background: queue(),
+            index: queue(),
         };
         threads.work_off("sql", cores, SQL_STACK_BYTES, &threads.sql);
         threads.alive.parse(&*threads.spawner, &threads.parse);
         threads.work_off("background", 1, 0, &threads.background);
+        threads.work_off("index", cores.div_ceil(4), 0, &threads.index);
         threads
     }
 
@@ -104,6 +107,7 @@ impl Threads {
             Pool::Sql => self.sql.push(one_step(job)),
             Pool::Parse => self.parse(one_step(job), false),
             Pool::Background => self.background.push(one_step(job)),
+            Pool::Index => self.index.push(one_step(job)),
         }
     }
 
@@ -162,7 +166,7 @@ impl Threads {
 
     fn close_queues(&self) {
         self.parse.close();
-        for queue in [&self.sql, &self.background] {
+        for queue in [&self.sql, &self.background, &self.index] {
             queue.close();
         }
     }

@@ -107,6 +107,10 @@ impl Connections {
             Command::Replica(token, command) => core.command_replica(token, &command),
             Command::Bulk(peer, message) => core.send_bulk(peer, message),
             Command::LockWaits(token) => core.lock_waits(token),
+            Command::Search(token, group, table, json) => core.search(token, group, table, &json),
+            Command::SearchIndexes(token) => {
+                self.events.push_back(Event::Ended(token, core.search_indexes()));
+            }
             Command::BreakDeadlock(token, group, txn, request) => {
                 core.break_deadlock(token, group, txn, request);
             }

@@ -1,0 +1,156 @@
+//! An index of one relation in one replica, kept equal to its rows.
+//!
+//! A *segment* is immutable. It lists the keys and versions of some rows, and has a *body* in the index's `Format`.
+//! A *generation* is a list of segments with a bitmap of live rows for each. It holds exactly the rows that a reader
+//! at its timestamp sees.
+//!
+//! The apply worker notes written keys, and a refresh looks those up. If keys are unknown, as after a start or an
+//! installed snapshot, the refresh compares all rows with the segments, and indexes only those that differ. So segment
+//! files need no manifest, no sync and no tombstones: a file that is missing, torn or out of date costs only time.
+//!
+//! ```text
+//! notes    keys written since the last refresh     refresh   makes the next generation
+//! segment  segments, their files and bitmaps       maintain  merges and saves segments
+//! ```
+
+mod maintain;
+mod notes;
+mod refresh;
+mod segment;
+#[cfg(test)]
+mod tests;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Nanos, Result, Timestamp};
+use phantom_lsm::Sight;
+use phantom_mvcc::Reader;
+
+pub use self::maintain::{Maintenance, Replacement};
+pub use self::notes::Notes;
+pub use self::refresh::Refresh;
+pub(crate) use self::segment::binary_search;
+pub use self::segment::{Bytes, Files, Part, Segment, remove_files_except};
+
+/// What the bodies of an index's segments contain.
+pub trait Format: Send + Sync + 'static {
+    /// A body that is being built.
+    type Builder: Send;
+    /// An opened body.
+    type Body: Send + Sync;
+
+    /// Begins a body for about this many bytes of rows.
+    fn builder(&self, expected_bytes: usize) -> Result<Self::Builder>;
+    /// Adds the next row. Rows come in key order, and are numbered from 0.
+    fn add(&self, builder: &mut Self::Builder, row: &[u8]) -> Result<()>;
+    /// The bytes of a finished body.
+    fn finish(&self, builder: Self::Builder) -> Result<Vec<u8>>;
+    /// Opens a body whose checksum has passed. Fails for one that this format cannot use.
+    fn open(&self, bytes: Bytes) -> Result<Self::Body>;
+}
+
+/// The state of an index at one timestamp.
+pub struct Generation<B> {
+    /// The timestamp.
+    pub at: Timestamp,
+    /// Its segments, each with at least one live row.
+    pub parts: Vec<Part<B>>,
+}
+
+/// One index. Its owner runs the jobs that it hands out, one refresh and one maintenance at a time.
+pub struct Index<B> {
+    files: Arc<Files>,
+    notes: Arc<Notes>,
+    /// `None` until the first refresh has ended.
+    generation: Option<Arc<Generation<B>>>,
+    is_refreshing: bool,
+    is_maintaining: bool,
+    /// The result of a maintenance, which the next refresh installs.
+    replacement: Option<Replacement<B>>,
+    /// Since when the generation has had a segment without a file.
+    unsaved_since: Option<Nanos>,
+}
+
+impl<B: Send + Sync> Index<B> {
+    /// An index whose first refresh opens its files. `notes` must receive all writes from now on.
+    pub fn new(files: Files, notes: Arc<Notes>) -> Self {
+        Self {
+            files: Arc::new(files),
+            notes,
+            generation: None,
+            is_refreshing: false,
+            is_maintaining: false,
+            replacement: None,
+            unsaved_since: None,
+        }
+    }
+
+    /// The newest generation, if there is one yet.
+    pub fn generation(&self) -> Option<&Arc<Generation<B>>> {
+        self.generation.as_ref()
+    }
+
+    /// Its notes.
+    pub fn notes(&self) -> &Notes {
+        &self.notes
+    }
+
+    /// The generation, if a reader with this sight sees the same rows. The sight must have been taken before the call.
+    pub fn current(&self, sight: &Sight) -> Option<&Arc<Generation<B>>> {
+        self.generation.as_ref().filter(|_| !self.is_refreshing && !self.notes.has_changes(sight))
+    }
+
+    /// Whether a refresh could start, and has a reason to.
+    pub fn wants_refresh(&self, sight: &Sight) -> bool {
+        !self.is_refreshing && (self.replacement.is_some() || self.current(sight).is_none())
+    }
+
+    /// Whether a refresh should not wait for its usual time.
+    pub fn is_refresh_urgent(&self) -> bool {
+        self.generation.is_none() || self.replacement.is_some() || self.notes.has_many()
+    }
+
+    /// Starts a refresh to the rows of `reader`. `aborted` lists the intents that will never commit, sorted.
+    pub fn refresh<F: Format<Body = B>>(
+        &mut self,
+        format: Arc<F>,
+        reader: Reader,
+        aborted: &[u64],
+    ) -> Refresh<F> {
+        assert!(!std::mem::replace(&mut self.is_refreshing, true), "one refresh at a time");
+        let keys = self.notes.take(reader.sight(), aborted).filter(|_| self.generation.is_some());
+        let parts = self.generation.as_ref().map(|generation| generation.parts.clone());
+        let replacement = self.replacement.take();
+        Refresh::new(format, Arc::clone(&self.files), reader, (parts, replacement), keys)
+    }
+
+    /// Takes the result of the refresh. After a failure, the next one compares all rows.
+    pub fn finish_refresh(&mut self, result: Option<Generation<B>>, now: Nanos) {
+        self.is_refreshing = false;
+        let Some(generation) = result else { return self.notes.lose(Timestamp::MIN) };
+        let has_unsaved = generation.parts.iter().any(|part| !part.segment.is_saved());
+        self.unsaved_since = has_unsaved.then(|| self.unsaved_since.unwrap_or(now));
+        self.generation = Some(Arc::new(generation));
+    }
+
+    /// Starts a merge or a save, if one is due. `reader` must see the rows of the newest generation.
+    pub fn maintain<F: Format<Body = B>>(
+        &mut self,
+        format: &Arc<F>,
+        reader: &Reader,
+        now: Nanos,
+    ) -> Option<Maintenance<F>> {
+        if self.is_maintaining || self.is_refreshing || self.replacement.is_some() {
+            return None;
+        }
+        let unsaved_ns = self.unsaved_since.map_or(0, |since| now - since);
+        let parts = maintain::choose(&self.generation.as_ref()?.parts, unsaved_ns)?;
+        self.is_maintaining = true;
+        Some(Maintenance::new(Arc::clone(format), Arc::clone(&self.files), reader.clone(), parts))
+    }
+
+    /// Takes the result of the maintenance.
+    pub fn finish_maintenance(&mut self, result: Option<Replacement<B>>) {
+        self.is_maintaining = false;
+        self.replacement = result;
+    }
+}

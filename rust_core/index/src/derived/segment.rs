@@ -1,0 +1,282 @@
+//! Segments, their files, and the bitmaps of their live rows.
+//!
+//! ```text
+//! file  "PDBSEG01" | rows u64 | key bytes u64 | row bytes u64 | [version u64, end of key u64] for each row
+//!       | keys in order | body | XXH3-64 of all that                              little endian
+//! name  SET-RELATION-NUMBER.seg
+//! ```
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use phantom_base::sync::{Arc, AtomicU64, Ordering};
+use phantom_base::{Error, Result, Set, Timestamp, sqlstate};
+use phantom_mvcc::key::RelationId;
+use phantom_vfs::{FileClass, Mapped, OpenMode, Vfs, write_all_at};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Format;
+/// Shared bytes, in memory or in a mapped file.
+pub use crate::search::Bytes;
+
+const MAGIC: &[u8; 8] = b"PDBSEG01";
+const HEADER_BYTES: usize = 32;
+const ENTRY_BYTES: usize = 16;
+
+/// A segment ends at this many rows, or this many bytes of them.
+pub(super) const ROWS_MAX: usize = 1 << 18;
+pub(super) const ROW_BYTES_MAX: usize = 128 << 20;
+
+/// Some rows' keys and versions, and a body over those rows.
+pub struct Segment<B> {
+    bytes: Bytes,
+    row_count: usize,
+    /// The size of the rows that it was built from.
+    pub(super) row_bytes: usize,
+    /// The number of its file, once it has one.
+    pub(super) file: Option<u64>,
+    body: B,
+}
+
+fn word(bytes: &[u8], at: usize) -> Option<u64> {
+    Some(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
+}
+
+impl<B> Segment<B> {
+    fn open<F: Format<Body = B>>(format: &F, bytes: Bytes, file: Option<u64>) -> Result<Self> {
+        let damaged = || Error::new(sqlstate::INDEX_CORRUPTED, "a segment of an index is damaged");
+        let (content, sum) = bytes.split_last_chunk::<8>().ok_or_else(damaged)?;
+        if !content.starts_with(MAGIC) || xxh3_64(content) != u64::from_le_bytes(*sum) {
+            return Err(damaged());
+        }
+        let field = |at| word(content, at).map(|it| it as usize).ok_or_else(damaged);
+        let (row_count, key_bytes, row_bytes) = (field(8)?, field(16)?, field(24)?);
+        let body = HEADER_BYTES + row_count * ENTRY_BYTES + key_bytes..content.len();
+        content.get(body.clone()).ok_or_else(damaged)?;
+        let body = format.open(bytes.slice(body))?;
+        Ok(Self { bytes, row_count, row_bytes, file, body })
+    }
+
+    /// The number of its rows, live or not.
+    pub fn row_count(&self) -> usize {
+        self.row_count
+    }
+
+    /// Its size in bytes.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Whether it has a file.
+    pub fn is_saved(&self) -> bool {
+        self.file.is_some()
+    }
+
+    /// Its body.
+    pub fn body(&self) -> &B {
+        &self.body
+    }
+
+    fn entry(&self, row: usize, offset: usize) -> u64 {
+        word(&self.bytes, HEADER_BYTES + row * ENTRY_BYTES + offset).expect("checked when opened")
+    }
+
+    /// The version of a row.
+    pub fn version(&self, row: usize) -> Timestamp {
+        Timestamp(self.entry(row, 0))
+    }
+
+    /// The key of a row, without its relation.
+    pub fn key(&self, row: usize) -> &[u8] {
+        let keys = HEADER_BYTES + self.row_count * ENTRY_BYTES;
+        let start = row.checked_sub(1).map_or(0, |before| self.entry(before, 8));
+        &self.bytes[keys + start as usize..keys + self.entry(row, 8) as usize]
+    }
+
+    /// The row with a key, or else the number of rows with smaller keys.
+    pub fn find(&self, key: &[u8]) -> std::result::Result<usize, usize> {
+        binary_search(self.row_count, |row| self.key(row).cmp(key))
+    }
+}
+
+/// Like `slice::binary_search_by`, over the positions below `count`.
+pub(crate) fn binary_search(
+    count: usize,
+    compare: impl Fn(usize) -> std::cmp::Ordering,
+) -> std::result::Result<usize, usize> {
+    let (mut low, mut high) = (0, count);
+    while low < high {
+        let middle = low.midpoint(high);
+        match compare(middle) {
+            std::cmp::Ordering::Less => low = middle + 1,
+            std::cmp::Ordering::Equal => return Ok(middle),
+            std::cmp::Ordering::Greater => high = middle,
+        }
+    }
+    Err(low)
+}
+
+/// A segment that is being built.
+pub(super) struct SegmentBuilder<F: Format> {
+    entries: Vec<u8>,
+    keys: Vec<u8>,
+    row_bytes: usize,
+    body: F::Builder,
+}
+
+impl<F: Format> SegmentBuilder<F> {
+    pub fn new(format: &F, expected_bytes: usize) -> Result<Self> {
+        let body = format.builder(expected_bytes)?;
+        Ok(Self { entries: Vec::new(), keys: Vec::new(), row_bytes: 0, body })
+    }
+
+    /// Adds a row whose key is greater than all before.
+    pub fn add(&mut self, format: &F, key: &[u8], version: Timestamp, row: &[u8]) -> Result<()> {
+        self.keys.extend_from_slice(key);
+        self.entries.extend(version.0.to_le_bytes());
+        self.entries.extend((self.keys.len() as u64).to_le_bytes());
+        self.row_bytes += row.len();
+        format.add(&mut self.body, row)
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.entries.len() / ENTRY_BYTES >= ROWS_MAX || self.row_bytes >= ROW_BYTES_MAX
+    }
+
+    pub fn finish(self, format: &F) -> Result<Segment<F::Body>> {
+        let header = [self.entries.len() / ENTRY_BYTES, self.keys.len(), self.row_bytes];
+        let header = header.map(|it| (it as u64).to_le_bytes());
+        let body = format.finish(self.body)?;
+        let mut bytes =
+            [MAGIC, header.as_flattened(), &self.entries, &self.keys, &body, &[0; 8]].concat();
+        let (content, sum) = bytes.split_last_chunk_mut::<8>().expect("just appended");
+        *sum = xxh3_64(content).to_le_bytes();
+        Segment::open(format, Bytes::new(bytes), None)
+    }
+}
+
+/// A segment within a generation.
+pub struct Part<B> {
+    /// The segment.
+    pub segment: Arc<Segment<B>>,
+    live: Arc<Vec<u64>>,
+    live_count: usize,
+}
+
+impl<B> Clone for Part<B> {
+    fn clone(&self) -> Self {
+        Self { segment: Arc::clone(&self.segment), live: Arc::clone(&self.live), ..*self }
+    }
+}
+
+impl<B> Part<B> {
+    /// A part whose rows are all live, or none.
+    pub(super) fn new(segment: Arc<Segment<B>>, is_live: bool) -> Self {
+        let rows = segment.row_count();
+        let live = Arc::new(vec![if is_live { u64::MAX } else { 0 }; rows.div_ceil(64)]);
+        Self { segment, live, live_count: if is_live { rows } else { 0 } }
+    }
+
+    /// Whether a row of the segment is a row of the generation.
+    #[inline]
+    pub fn is_live(&self, row: usize) -> bool {
+        self.live[row / 64] >> (row % 64) & 1 == 1
+    }
+
+    /// The number of live rows.
+    pub fn live_count(&self) -> usize {
+        self.live_count
+    }
+
+    pub(super) fn set_live(&mut self, row: usize, is_live: bool) {
+        if self.is_live(row) != is_live {
+            Arc::make_mut(&mut self.live)[row / 64] ^= 1 << (row % 64);
+            self.live_count = if is_live { self.live_count + 1 } else { self.live_count - 1 };
+        }
+    }
+}
+
+/// The segment files of one index.
+pub struct Files {
+    fs: Arc<dyn Vfs>,
+    dir: PathBuf,
+    pub(super) relation: RelationId,
+    next: AtomicU64,
+}
+
+fn parse_name(name: &std::ffi::OsStr) -> Option<(RelationId, u64)> {
+    let mut fields = name.to_str()?.strip_suffix(".seg")?.splitn(3, '-');
+    let relation =
+        RelationId { set: fields.next()?.parse().ok()?, number: fields.next()?.parse().ok()? };
+    Some((relation, fields.next()?.parse().ok()?))
+}
+
+/// Removes the segment files of all relations but these. Whatever fails is left for the next call.
+pub fn remove_files_except(fs: &dyn Vfs, dir: &Path, kept: &Set<RelationId>) {
+    for name in fs.list(dir).unwrap_or_default() {
+        if parse_name(&name).is_some_and(|(relation, _)| !kept.contains(&relation)) {
+            let _ = fs.remove(&dir.join(name));
+        }
+    }
+}
+
+impl Files {
+    /// The files of a relation's index. The directory is created with the first of them.
+    pub fn new(fs: Arc<dyn Vfs>, dir: &Path, relation: RelationId) -> Self {
+        Self { fs, dir: dir.to_owned(), relation, next: AtomicU64::new(1) }
+    }
+
+    fn path(&self, number: u64) -> PathBuf {
+        self.dir.join(format!("{}-{}-{number}.seg", self.relation.set, self.relation.number))
+    }
+
+    fn open<F: Format>(&self, format: &F, number: u64) -> Result<Segment<F::Body>> {
+        let file = self.fs.open(&self.path(number), OpenMode::Read, FileClass::Derived);
+        let bytes = match file.and_then(|file| file.map()).map_err(|error| io_error(&error))? {
+            Mapped::Real(map) => Bytes::new(map),
+            Mapped::Copied(bytes) => Bytes::new(bytes),
+        };
+        Segment::open(format, bytes, Some(number))
+    }
+
+    /// Opens all files, the largest first, and removes those that are damaged or of another format.
+    pub(super) fn open_all<F: Format>(&self, format: &F) -> Vec<Segment<F::Body>> {
+        let names = self.fs.list(&self.dir).unwrap_or_default();
+        let own =
+            names.iter().filter_map(|name| parse_name(name)).filter(|(of, _)| *of == self.relation);
+        let mut segments = Vec::new();
+        for number in own.map(|(_, number)| number).collect::<Set<u64>>() {
+            self.next.fetch_max(number.saturating_add(1), Ordering::Relaxed);
+            match self.open(format, number) {
+                Ok(segment) => segments.push(segment),
+                Err(_) => self.remove(number),
+            }
+        }
+        segments.sort_by_key(|segment| std::cmp::Reverse(segment.row_count()));
+        segments
+    }
+
+    /// Writes a segment to a file, and opens that in its place.
+    pub(super) fn save<F: Format>(
+        &self,
+        format: &F,
+        segment: &Segment<F::Body>,
+    ) -> Result<Segment<F::Body>> {
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        // It usually exists; any other failure shows below.
+        let _ = self.fs.make_dir(&self.dir);
+        let file =
+            self.fs.create(&self.path(number), FileClass::Derived).map_err(|it| io_error(&it))?;
+        let written = write_all_at(&*file, &segment.bytes, 0).map_err(|error| io_error(&error));
+        written.and_then(|()| self.open(format, number)).inspect_err(|_| self.remove(number))
+    }
+
+    /// Removes a file. One that stays is removed at the next start, since none of its rows is needed.
+    pub(super) fn remove(&self, number: u64) {
+        let _ = self.fs.remove(&self.path(number));
+    }
+}
+
+fn io_error(error: &io::Error) -> Error {
+    Error::new(sqlstate::IO_ERROR, format!("cannot use a segment of an index: {error}"))
+}

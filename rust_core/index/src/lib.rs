@@ -1,0 +1,13 @@
+//! Indexes that each replica derives from its own rows, and full-text search over them.
+//!
+//! An index holds the only copy of nothing: whatever is missing or damaged is built again from the rows.
+//!
+//! ```text
+//! derived  keeps immutable segments equal to the rows, whatever the segments contain
+//! search   segments of documents, and the queries, sorts and aggregations of one shard
+//! ```
+//!
+//! This crate starts no threads, and must not know Raft, SQL or HTTP.
+
+pub mod derived;
+pub mod search;

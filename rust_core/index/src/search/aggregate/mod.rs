@@ -1,0 +1,173 @@
+//! Aggregations of one shard, as states that can be merged with those of other shards.
+//!
+//! A collector takes a block of documents, each with the number of its bucket in the parent aggregation, and keeps a
+//! state for every such bucket. So collectors nest, and each reads its column once for a block.
+//!
+//! ```text
+//! metrics  counts, moments, percentiles and cardinality     buckets  terms, histograms, ranges and filters
+//! dates    the intervals of a date histogram
+//! ```
+
+mod buckets;
+mod dates;
+mod metrics;
+
+use phantom_base::{Error, Result, sqlstate};
+use serde_json::Value;
+
+use self::buckets::Buckets;
+use self::metrics::{Count, Distinct, Metric, Moments, Percentiles};
+use super::bad_request;
+use super::mapping::{Mapping, Scalar};
+use super::request::{Agg, AggKind};
+use super::text::{Column, Kind, TextBody, Values};
+use crate::derived::Segment;
+
+/// Limits on the buckets and the memory of one request in one shard.
+const BUCKETS_MAX: usize = 1_000_000;
+const MEMORY_BYTES_MAX: usize = 256 << 20;
+
+/// What the collectors of a request have used.
+#[derive(Default)]
+struct Used {
+    buckets: usize,
+    bytes: usize,
+}
+
+impl Used {
+    fn check(&self) -> Result<()> {
+        if self.buckets > BUCKETS_MAX {
+            let message = format!("the aggregations have over {BUCKETS_MAX} buckets in one shard");
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        if self.bytes > MEMORY_BYTES_MAX {
+            let message =
+                format!("the aggregations need over {MEMORY_BYTES_MAX} bytes in one shard");
+            return Err(Error::new(sqlstate::OUT_OF_MEMORY, message));
+        }
+        Ok(())
+    }
+}
+
+/// Documents in ascending order, each with its parent's bucket. A document may repeat with other buckets.
+#[derive(Clone, Copy)]
+struct Block<'a> {
+    body: &'a TextBody,
+    docs: &'a [u32],
+    buckets: &'a [u32],
+}
+
+trait Collector: Send {
+    /// Prepares for the documents of another segment.
+    fn begin_segment(&mut self, _segment: &Segment<TextBody>) -> Result<()> {
+        Ok(())
+    }
+
+    fn collect(&mut self, block: Block<'_>, used: &mut Used) -> Result<()>;
+
+    /// Takes the state of one of the parent's buckets.
+    fn finish(&mut self, bucket: u32) -> Value;
+}
+
+/// The field of an aggregation, and its values for the current block.
+struct Source {
+    field: usize,
+    kind: Kind,
+    /// The value for documents without one. A missing keyword is the ordinal after the last.
+    missing_number: Option<u64>,
+    missing_keyword: Option<String>,
+    read: Values,
+}
+
+impl Source {
+    fn new(agg: &Agg, mapping: &Mapping) -> Result<Self> {
+        let field = mapping.field(agg.field)?;
+        let kind = Kind::of(field)?;
+        if kind == Kind::Keyword
+            && !matches!(agg.kind, AggKind::Count | AggKind::Distinct | AggKind::Terms)
+        {
+            return Err(bad_request(format!(
+                "the aggregation needs a numeric field, which [{}] is not",
+                field.path
+            )));
+        }
+        let (missing_number, missing_keyword) =
+            match agg.missing.as_ref().map(|it| field.operand(it)).transpose()? {
+                Some(Scalar::Text(text)) => (None, Some(text.into_owned())),
+                number => (number.and_then(|it| it.bits()), None),
+            };
+        Ok(Self {
+            field: agg.field,
+            kind,
+            missing_number,
+            missing_keyword,
+            read: Values::default(),
+        })
+    }
+
+    fn read<'a>(&mut self, block: Block<'a>) -> Result<Option<&'a Column>> {
+        let column = block.body.column(self.field)?;
+        let after_last = column.map_or(0, Column::keyword_count) as u64;
+        let missing = self.missing_number.or(self.missing_keyword.as_ref().map(|_| after_last));
+        self.read.read(column, block.docs, missing);
+        Ok(column)
+    }
+
+    fn keyword<'a>(&'a self, column: Option<&'a Column>, ordinal: u64) -> &'a [u8] {
+        match column.filter(|column| ordinal < column.keyword_count() as u64) {
+            Some(column) => column.keyword(ordinal),
+            None => self.missing_keyword.as_deref().unwrap_or_default().as_bytes(),
+        }
+    }
+}
+
+fn collectors(aggs: &[Agg], mapping: &Mapping) -> Result<Vec<Box<dyn Collector>>> {
+    let collector = |agg: &Agg| -> Result<Box<dyn Collector>> {
+        let source = || Source::new(agg, mapping);
+        Ok(match agg.kind {
+            AggKind::Count => Box::new(Metric::new(source()?, Count::default())),
+            AggKind::Moments => Box::new(Metric::new(source()?, Moments::<false>::default())),
+            AggKind::Extended => Box::new(Metric::new(source()?, Moments::<true>::default())),
+            AggKind::Values => Box::new(Metric::new(source()?, Percentiles::default())),
+            AggKind::Distinct => Box::new(Metric::new(source()?, Distinct::new(agg.threshold))),
+            _ => Box::new(Buckets::new(agg, mapping)?),
+        })
+    };
+    aggs.iter().map(collector).collect()
+}
+
+/// All aggregations of a request.
+pub struct Aggregations {
+    collectors: Vec<Box<dyn Collector>>,
+    used: Used,
+    /// The one bucket of the top level, for each document of a block.
+    zeros: Vec<u32>,
+}
+
+impl Aggregations {
+    pub fn new(aggs: &[Agg], mapping: &Mapping) -> Result<Self> {
+        Ok(Self {
+            collectors: collectors(aggs, mapping)?,
+            used: Used::default(),
+            zeros: Vec::new(),
+        })
+    }
+
+    pub fn begin_segment(&mut self, segment: &Segment<TextBody>) -> Result<()> {
+        self.collectors.iter_mut().try_for_each(|collector| collector.begin_segment(segment))
+    }
+
+    /// Takes a block of matches.
+    pub fn collect(&mut self, body: &TextBody, docs: &[u32]) -> Result<()> {
+        self.zeros.resize(docs.len(), 0);
+        let block = Block { body, docs, buckets: &self.zeros };
+        self.collectors
+            .iter_mut()
+            .try_for_each(|collector| collector.collect(block, &mut self.used))
+    }
+
+    /// The states, in the order of the request.
+    pub fn finish(&mut self) -> Value {
+        self.collectors.iter_mut().map(|collector| collector.finish(0)).collect()
+    }
+}

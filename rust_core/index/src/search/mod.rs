@@ -1,0 +1,27 @@
+//! Search in one shard: documents are indexed by their mapping, and requests return hits and aggregation states.
+//!
+//! Requests and replies are JSON. `phantomdb/search` compiles the former, and merges the latter across shards.
+//!
+//! ```text
+//! mapping  the fields of an index, and their values in a document     request    what a shard is asked
+//! text     segments, analyzers and queries, on tantivy                run        one request over a generation
+//! sort     the best hits of each segment, and of all                  aggregate  collectors over columns
+//! ```
+
+mod aggregate;
+mod mapping;
+mod request;
+mod run;
+mod sort;
+mod text;
+
+use phantom_base::{Error, sqlstate};
+
+pub use self::mapping::{Finding, Mapping};
+pub use self::request::{Pin, PinAction, Request};
+pub use self::run::Search;
+pub use self::text::{Bytes, Documents, TextBody};
+
+fn bad_request(message: impl Into<String>) -> Error {
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message.into())
+}

@@ -1,0 +1,237 @@
+//! What one shard is asked. Fields are named by their positions in the mapping, and values have the field's type.
+
+use phantom_base::Result;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::bad_request;
+use super::mapping::Analyzer;
+
+/// The limit on `skip + size`.
+const HITS_MAX: usize = 10_000;
+
+/// A search in one shard.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Request {
+    /// The time limit, from its arrival.
+    pub timeout_ms: u64,
+    /// Whether the replica may be read without a barrier.
+    pub stale: bool,
+    /// The point in time that it opens, uses or closes.
+    pub pin: Option<Pin>,
+    pub(super) query: Query,
+    /// Restricts the hits, but not the aggregations.
+    pub(super) post_filter: Option<Query>,
+    pub(super) min_score: Option<f32>,
+    pub(super) skip: usize,
+    pub(super) size: usize,
+    pub(super) sort: Vec<Sort>,
+    /// Only hits that sort after these values are returned.
+    pub(super) after: Option<Vec<Value>>,
+    /// Whether hits come with their documents.
+    pub(super) source: Option<bool>,
+    pub(super) track_scores: bool,
+    pub(super) aggs: Vec<Agg>,
+}
+
+impl Request {
+    /// Parses a request.
+    ///
+    /// # Errors
+    /// `22023` for JSON that is no request.
+    pub fn parse(json: &[u8]) -> Result<Self> {
+        let mut request: Self = serde_json::from_slice(json)
+            .map_err(|error| bad_request(format!("invalid search request: {error}")))?;
+        if request.sort.is_empty() {
+            request.sort.push(Sort { by: SortBy::Score, desc: true, ..Sort::default() });
+        }
+        if request.skip.saturating_add(request.size) > HITS_MAX {
+            return Err(bad_request(format!("a shard returns at most {HITS_MAX} hits")));
+        }
+        if request.after.as_ref().is_some_and(|after| after.len() != request.sort.len()) {
+            return Err(bad_request("search_after needs one value for each sort key"));
+        }
+        Ok(request)
+    }
+}
+
+/// The use of a point in time.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Pin {
+    /// Its name.
+    pub id: String,
+    /// What to do with it.
+    pub action: PinAction,
+    /// How long it stays from now on.
+    #[serde(default)]
+    pub keep_ms: u64,
+}
+
+/// See `Pin`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PinAction {
+    /// Searches the newest state, and keeps it.
+    Open,
+    /// Searches the kept state.
+    Use,
+    /// Drops it, and returns an empty result.
+    Close,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum Query {
+    #[default]
+    All,
+    None,
+    Ids {
+        ids: Vec<String>,
+    },
+    Exists {
+        field: usize,
+    },
+    Prefix {
+        field: usize,
+        value: String,
+    },
+    Term {
+        field: usize,
+        value: String,
+    },
+    Terms {
+        field: usize,
+        values: Vec<Value>,
+    },
+    Range(Range),
+    Match(Match),
+    Phrase(Match),
+    Bool(Bool),
+    /// The best score, plus `tie` times the others.
+    Best {
+        queries: Vec<Query>,
+        #[serde(default)]
+        tie: f32,
+    },
+    Constant {
+        query: Box<Query>,
+    },
+    Boost {
+        query: Box<Query>,
+        boost: f32,
+    },
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Range {
+    pub field: usize,
+    pub gte: Option<Value>,
+    pub gt: Option<Value>,
+    pub lte: Option<Value>,
+    pub lt: Option<Value>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Match {
+    pub field: usize,
+    pub text: String,
+    /// Whether all terms must match.
+    pub all: bool,
+    /// A count or a percentage of the terms; negative ones say how many may be missing.
+    pub minimum: Option<String>,
+    pub slop: u32,
+    pub analyzer: Option<Analyzer>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Bool {
+    pub must: Vec<Query>,
+    pub filter: Vec<Query>,
+    pub should: Vec<Query>,
+    pub must_not: Vec<Query>,
+    pub minimum: usize,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SortBy {
+    #[default]
+    Score,
+    Id,
+    Field,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Sort {
+    pub by: SortBy,
+    pub field: Option<usize>,
+    pub desc: bool,
+    /// Whether the greatest of several values counts, rather than the least.
+    pub max: bool,
+    pub missing_first: bool,
+    pub missing: Option<Value>,
+}
+
+/// An aggregation. Options that its kind does not have are absent.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Agg {
+    #[serde(rename = "type")]
+    pub kind: AggKind,
+    pub field: usize,
+    pub missing: Option<Value>,
+    pub aggs: Vec<Agg>,
+    pub threshold: usize,
+    pub order: TermOrder,
+    pub size: Option<usize>,
+    pub interval: f64,
+    pub offset: f64,
+    pub unit: Option<CalendarUnit>,
+    pub fixed_ms: Option<i64>,
+    pub zone: Option<String>,
+    pub offset_ms: i64,
+    pub ranges: Vec<(Option<f64>, Option<f64>)>,
+    pub filters: Vec<Query>,
+    pub other: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AggKind {
+    #[default]
+    Count,
+    Moments,
+    Extended,
+    Values,
+    Distinct,
+    Terms,
+    Histogram,
+    Dates,
+    Ranges,
+    Filters,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TermOrder {
+    #[default]
+    Count,
+    KeyAsc,
+    KeyDesc,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CalendarUnit {
+    Minute,
+    Hour,
+    Day,
+    Week,
+    Month,
+    Quarter,
+    Year,
+}

@@ -1,0 +1,190 @@
+//! One request over one generation, a segment at a time.
+//!
+//! ```text
+//! reply  {"total": n, "max_score": score | null, "aggs": [state..],
+//!         "hits": [[id, score | null, [sort value..], version, seq_no, source | null]..]}
+//! ```
+
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, Error, Nanos, Result, sqlstate};
+use phantom_mvcc::Reader;
+use phantom_mvcc::key::RelationId;
+use serde_json::{Value, json};
+
+use super::aggregate::Aggregations;
+use super::request::{Request, SortBy};
+use super::sort::{Best, Hit, Key, compare};
+use super::text::{Documents, Plan, TextBody, text_of};
+use crate::derived::{Generation, Part};
+
+/// The limit on the documents of a reply, in bytes.
+const REPLY_BYTES_MAX: usize = 32 << 20;
+
+/// A search in progress.
+pub struct Search {
+    format: Arc<Documents>,
+    generation: Arc<Generation<TextBody>>,
+    /// Sees the rows of the generation.
+    reader: Reader,
+    relation: RelationId,
+    request: Request,
+    has_scores: bool,
+    query: Plan,
+    post_filter: Option<Plan>,
+    keys: Vec<Key>,
+    aggregations: Aggregations,
+    next_part: usize,
+    total: u64,
+    max_score: Option<f32>,
+    hits: Vec<Hit>,
+}
+
+impl Search {
+    /// Compiles a request. `reader` must see the rows of `generation`, which are in `relation`.
+    ///
+    /// # Errors
+    /// `22023` for a request that does not fit the mapping.
+    pub fn new(
+        format: Arc<Documents>,
+        generation: Arc<Generation<TextBody>>,
+        (reader, relation): (Reader, RelationId),
+        request: Request,
+    ) -> Result<Self> {
+        let (mapping, parts) = (&format.mapping, &generation.parts[..]);
+        let is_by_score = request.sort.iter().any(|sort| sort.by == SortBy::Score);
+        let has_scores = request.size > 0 && (is_by_score || request.track_scores)
+            || request.min_score.is_some();
+        let post_filter =
+            request.post_filter.as_ref().map(|it| Plan::new(it, mapping, parts, false));
+        Ok(Self {
+            query: Plan::new(&request.query, mapping, parts, has_scores)?,
+            post_filter: post_filter.transpose()?,
+            keys: Key::all(&request, mapping)?,
+            aggregations: Aggregations::new(&request.aggs, mapping)?,
+            format,
+            generation,
+            reader,
+            relation,
+            request,
+            has_scores,
+            next_part: 0,
+            total: 0,
+            max_score: None,
+            hits: Vec::new(),
+        })
+    }
+
+    /// The reply of a shard without documents.
+    pub fn empty_reply() -> Vec<u8> {
+        json!({"total": 0, "max_score": null, "hits": [], "aggs": []}).to_string().into_bytes()
+    }
+
+    /// The error of a search whose time is up.
+    pub fn timed_out() -> Error {
+        Error::new(sqlstate::QUERY_CANCELED, "the search has timed out in a shard")
+    }
+
+    /// Searches the next segment. After the last one, returns the reply.
+    ///
+    /// # Errors
+    /// `57014` after the deadline, and `54000` or `53200` for a result that is too large.
+    pub fn step(&mut self, clock: &dyn Clock, deadline: Nanos) -> Result<Option<Vec<u8>>> {
+        let generation = Arc::clone(&self.generation);
+        if let Some(part) = generation.parts.get(self.next_part) {
+            self.search(part, || clock.monotonic_ns() >= deadline)?;
+            self.next_part += 1;
+        }
+        (self.next_part == generation.parts.len()).then(|| self.reply()).transpose()
+    }
+
+    fn search(&mut self, part: &Part<TextBody>, is_late: impl Fn() -> bool) -> Result<()> {
+        let (segment, request) = (&*part.segment, &self.request);
+        let mut matches = self.query.matches(segment, self.has_scores)?;
+        let passes = self.post_filter.as_ref().map(|filter| filter.set(segment)).transpose()?;
+        let limit = request.skip + request.size;
+        let best = (request.size > 0)
+            .then(|| Best::new(&self.keys, request.after.is_some(), limit, segment));
+        let mut best = best.transpose()?;
+        self.aggregations.begin_segment(segment)?;
+        let (mut docs, mut scores) = (Vec::new(), Vec::new());
+        while matches.next_block(&mut docs, &mut scores) {
+            if is_late() {
+                return Err(Self::timed_out());
+            }
+            if part.live_count() < segment.row_count() || request.min_score.is_some() {
+                let least = request.min_score.unwrap_or(f32::NEG_INFINITY);
+                retain(&mut docs, &mut scores, |doc, score| {
+                    part.is_live(doc as usize) && score >= least
+                });
+            }
+            self.aggregations.collect(segment.body(), &docs)?;
+            if let Some(passes) = &passes {
+                retain(&mut docs, &mut scores, |doc, _| passes.contains(doc));
+            }
+            self.total += docs.len() as u64;
+            if let Some(best) = &mut best {
+                self.max_score = scores.iter().copied().chain(self.max_score).reduce(f32::max);
+                scores.resize(docs.len(), 0.0);
+                docs.iter().zip(&scores).for_each(|(doc, score)| best.offer(*doc, *score));
+            }
+        }
+        self.hits.extend(best.into_iter().flat_map(|best| best.into_hits(self.next_part)));
+        let key = |hit: &Hit| self.generation.parts[hit.part].segment.key(hit.row);
+        self.hits.sort_by(|left, right| {
+            compare(&self.keys, left, right).then_with(|| key(left).cmp(key(right)))
+        });
+        self.hits.truncate(limit);
+        Ok(())
+    }
+
+    fn reply(&mut self) -> Result<Vec<u8>> {
+        let (mut hits, mut bytes) = (Vec::new(), 0);
+        for hit in self.hits.iter().skip(self.request.skip) {
+            let segment = &self.generation.parts[hit.part].segment;
+            let row = self.reader.get(&self.relation.key(segment.key(hit.row)))?;
+            let lost = || Error::internal("a document of a search index is not in its table");
+            let row = row.filter(|row| row.version == segment.version(hit.row)).ok_or_else(lost)?;
+            let stored = self.format.decode(row.bytes())?;
+            let id = text_of(&stored.id).unwrap_or_default();
+            let source = text_of(&stored.source).filter(|_| self.request.source != Some(false));
+            bytes += source.map_or(0, str::len);
+            if bytes > REPLY_BYTES_MAX {
+                let message = format!(
+                    "the hits of one shard take over {REPLY_BYTES_MAX} bytes; ask for fewer"
+                );
+                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            }
+            let values =
+                self.keys.iter().zip(&hit.values).map(|(key, it)| key.json(it.as_ref(), id));
+            let score = self.has_scores.then_some(hit.score);
+            hits.push(json!([
+                id,
+                score,
+                values.collect::<Value>(),
+                stored.version,
+                stored.seq_no,
+                source
+            ]));
+        }
+        let mut reply = json!({"total": self.total, "max_score": self.max_score});
+        (reply["hits"], reply["aggs"]) = (hits.into(), self.aggregations.finish());
+        Ok(serde_json::to_vec(&reply).expect("a value can be written"))
+    }
+}
+
+/// Keeps some documents of a block, and their scores if it has any.
+fn retain(docs: &mut Vec<u32>, scores: &mut Vec<f32>, keeps: impl Fn(u32, f32) -> bool) {
+    let mut kept = 0;
+    for at in 0..docs.len() {
+        let score = scores.get(at).copied();
+        if keeps(docs[at], score.unwrap_or(0.0)) {
+            docs[kept] = docs[at];
+            if let Some(score) = score {
+                scores[kept] = score;
+            }
+            kept += 1;
+        }
+    }
+    docs.truncate(kept);
+    scores.truncate(kept);
+}

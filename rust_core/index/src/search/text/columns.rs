@@ -1,0 +1,181 @@
+//! The columns of a segment. Every value is a `u64` in the order of the values that it stands for: a number's bits,
+//! or a keyword's ordinal in its segment.
+
+use std::sync::OnceLock;
+
+use phantom_base::Result;
+use serde_json::Value;
+use tantivy::columnar::{Cardinality, StrColumn};
+use tantivy::{SegmentReader, f64_to_u64, i64_to_u64, u64_to_f64, u64_to_i64};
+
+use super::failed;
+use crate::search::bad_request;
+use crate::search::mapping::{Field, FieldType, Scalar};
+
+/// What the values of a column stand for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Int,
+    Float,
+    Keyword,
+}
+
+impl Kind {
+    /// The kind of a field's column.
+    ///
+    /// # Errors
+    /// `22023` for text, which has none.
+    pub fn of(field: &Field) -> Result<Self> {
+        match field.ty {
+            FieldType::Keyword => Ok(Self::Keyword),
+            FieldType::Double | FieldType::Float => Ok(Self::Float),
+            FieldType::Long | FieldType::Boolean | FieldType::Date => Ok(Self::Int),
+            FieldType::Text => Err(bad_request(format!(
+                "the text field [{}] cannot be aggregated or sorted; use a keyword field instead",
+                field.path
+            ))),
+        }
+    }
+
+    /// The integer that a value of an `Int` column stands for.
+    pub fn int(value: u64) -> i64 {
+        u64_to_i64(value)
+    }
+
+    /// The number that a value stands for, as JSON.
+    pub fn json(self, value: u64) -> Value {
+        if self == Self::Int { Self::int(value).into() } else { u64_to_f64(value).into() }
+    }
+}
+
+/// The number that a value of a numeric column stands for.
+#[inline]
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "aggregations compute with doubles, as in OpenSearch"
+)]
+pub fn float_of(kind: Kind, value: u64) -> f64 {
+    if kind == Kind::Int { u64_to_i64(value) as f64 } else { u64_to_f64(value) }
+}
+
+impl Scalar<'_> {
+    /// The value that stands for a number in a column; `None` for text.
+    pub fn bits(&self) -> Option<u64> {
+        match self {
+            Self::Int(value) => Some(i64_to_u64(*value)),
+            Self::Float(value) => Some(f64_to_u64(*value)),
+            Self::Text(_) => None,
+        }
+    }
+}
+
+/// The values of some documents, each with its document's position among them.
+#[derive(Default)]
+pub struct Values {
+    pub positions: Vec<u32>,
+    pub values: Vec<u64>,
+}
+
+impl Values {
+    pub fn clear(&mut self) {
+        self.positions.clear();
+        self.values.clear();
+    }
+
+    pub fn push(&mut self, position: u32, value: u64) {
+        self.positions.push(position);
+        self.values.push(value);
+    }
+
+    /// Reads the values of documents. Those without any get `missing`.
+    pub fn read(&mut self, column: Option<&Column>, docs: &[u32], missing: Option<u64>) {
+        self.clear();
+        if let Some(full) = column.filter(|it| it.values.get_cardinality() == Cardinality::Full) {
+            self.positions.extend(0..docs.len() as u32);
+            self.values.resize(docs.len(), 0);
+            return full.values.values.get_vals(docs, &mut self.values);
+        }
+        for (position, doc) in docs.iter().enumerate() {
+            self.values.extend(column.iter().flat_map(|column| column.of(*doc)));
+            if self.values.len() == self.positions.len() {
+                self.values.extend(missing);
+            }
+            self.positions.resize(self.values.len(), position as u32);
+        }
+    }
+}
+
+/// The keywords of a column, one after the other in order.
+#[derive(Default)]
+struct Keywords {
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+}
+
+/// One field's values in one segment.
+pub struct Column {
+    values: tantivy::columnar::Column<u64>,
+    dictionary: Option<StrColumn>,
+    /// The dictionary, unpacked when an aggregation first needs it.
+    keywords: OnceLock<Keywords>,
+}
+
+impl Column {
+    pub(super) fn open(reader: &SegmentReader, name: &str) -> Result<Option<Self>> {
+        let Some((values, _)) = reader.fast_fields().u64_lenient(name).map_err(failed)? else {
+            return Ok(None);
+        };
+        let dictionary = reader.fast_fields().str(name).map_err(failed)?;
+        Ok(Some(Self { values, dictionary, keywords: OnceLock::new() }))
+    }
+
+    /// The values of a document.
+    #[inline]
+    pub fn of(&self, doc: u32) -> impl Iterator<Item = u64> {
+        self.values.values_for_doc(doc)
+    }
+
+    /// The documents with a value in a range, ascending, perhaps repeated.
+    pub(super) fn docs_in(&self, range: std::ops::RangeInclusive<u64>) -> Vec<u32> {
+        let mut docs = Vec::new();
+        if self.values.values.num_vals() > 0 {
+            let range = *range.start().max(&self.values.min_value())
+                ..=*range.end().min(&self.values.max_value());
+            if !range.is_empty() {
+                self.values.get_docids_for_value_range(range, 0..self.values.num_docs(), &mut docs);
+            }
+        }
+        docs
+    }
+
+    fn keywords(&self) -> &Keywords {
+        self.keywords.get_or_init(|| {
+            let mut keywords = Keywords::default();
+            let stream = self.dictionary.as_ref().map(|it| it.dictionary().stream());
+            let mut stream = stream.map(|it| it.expect("a dictionary in memory can be read"));
+            while let Some((keyword, ())) = stream.as_mut().and_then(|it| it.next()) {
+                keywords.bytes.extend_from_slice(keyword);
+                keywords.ends.push(keywords.bytes.len());
+            }
+            keywords
+        })
+    }
+
+    /// The number of distinct keywords.
+    pub fn keyword_count(&self) -> usize {
+        self.dictionary.as_ref().map_or(0, |it| it.num_terms())
+    }
+
+    /// The keyword of an ordinal.
+    pub fn keyword(&self, ordinal: u64) -> &[u8] {
+        let (Keywords { bytes, ends }, at) = (self.keywords(), ordinal as usize);
+        &bytes[at.checked_sub(1).map_or(0, |before| ends[before])..ends[at]]
+    }
+
+    /// The ordinal of a keyword, or else the number of smaller keywords.
+    pub fn find(&self, keyword: &[u8]) -> std::result::Result<usize, usize> {
+        crate::derived::binary_search(self.keyword_count(), |at| {
+            self.keyword(at as u64).cmp(keyword)
+        })
+    }
+}

@@ -1,0 +1,117 @@
+//! A directory for tantivy in memory. It collects the files of a new segment, or serves those of a packed one.
+
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+
+use phantom_base::Map;
+use phantom_base::sync::{Arc, Mutex};
+use tantivy::directory::error::{DeleteError, LockError, OpenReadError, OpenWriteError};
+use tantivy::directory::{
+    AntiCallToken, Directory, DirectoryLock, FileHandle, Lock, TerminatingWrite, WatchCallback,
+    WatchHandle, WritePtr,
+};
+
+use super::Bytes;
+
+/// Files by name.
+#[derive(Clone, Default)]
+pub struct InMemory(Arc<Mutex<Map<String, Bytes>>>);
+
+impl std::fmt::Debug for InMemory {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("the files of a segment")
+    }
+}
+
+fn name_of(path: &Path) -> String {
+    path.to_string_lossy().into_owned()
+}
+
+impl InMemory {
+    /// The files that lie one after the other in `bytes`; `None` if those are too few.
+    pub fn split(bytes: &Bytes, lengths: Vec<(String, usize)>) -> Option<Self> {
+        let (mut files, mut start) = (Map::new(), 0_usize);
+        for (name, length) in lengths {
+            let end = start.checked_add(length).filter(|end| *end <= bytes.len())?;
+            files.insert(name, bytes.slice(start..end));
+            start = end;
+        }
+        Some(Self(Arc::new(Mutex::new(files))))
+    }
+
+    /// Takes all files.
+    pub fn take(&self) -> Map<String, Bytes> {
+        std::mem::take(&mut self.0.lock())
+    }
+
+    fn read(&self, path: &Path) -> Result<Bytes, OpenReadError> {
+        let bytes = self.0.lock().get(&name_of(path)).cloned();
+        bytes.ok_or_else(|| OpenReadError::FileDoesNotExist(path.to_owned()))
+    }
+}
+
+/// A file that appears in its directory once it is complete.
+struct Writer {
+    files: InMemory,
+    name: String,
+    bytes: Vec<u8>,
+}
+
+impl Write for Writer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.bytes.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl TerminatingWrite for Writer {
+    fn terminate_ref(&mut self, _: AntiCallToken) -> io::Result<()> {
+        self.files.0.lock().insert(self.name.clone(), Bytes::new(std::mem::take(&mut self.bytes)));
+        Ok(())
+    }
+}
+
+impl Directory for InMemory {
+    fn get_file_handle(&self, path: &Path) -> Result<Arc<dyn FileHandle>, OpenReadError> {
+        Ok(Arc::new(self.read(path)?))
+    }
+
+    fn delete(&self, path: &Path) -> Result<(), DeleteError> {
+        let removed = self.0.lock().remove(&name_of(path));
+        removed.map(drop).ok_or_else(|| DeleteError::FileDoesNotExist(path.to_owned()))
+    }
+
+    fn exists(&self, path: &Path) -> Result<bool, OpenReadError> {
+        Ok(self.read(path).is_ok())
+    }
+
+    fn open_write(&self, path: &Path) -> Result<WritePtr, OpenWriteError> {
+        let writer = Writer { files: self.clone(), name: name_of(path), bytes: Vec::new() };
+        Ok(BufWriter::new(Box::new(writer)))
+    }
+
+    fn atomic_read(&self, path: &Path) -> Result<Vec<u8>, OpenReadError> {
+        Ok(self.read(path)?.to_vec())
+    }
+
+    fn atomic_write(&self, path: &Path, data: &[u8]) -> io::Result<()> {
+        self.0.lock().insert(name_of(path), Bytes::new(data.to_vec()));
+        Ok(())
+    }
+
+    fn sync_directory(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// A directory has one user, so locks exclude nobody.
+    fn acquire_lock(&self, _: &Lock) -> Result<DirectoryLock, LockError> {
+        Ok(DirectoryLock::from(Box::new(())))
+    }
+
+    fn watch(&self, _: WatchCallback) -> tantivy::Result<WatchHandle> {
+        Ok(WatchHandle::empty())
+    }
+}
