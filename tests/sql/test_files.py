@@ -1,12 +1,16 @@
 """Each statement of the files beside, on PostgreSQL 15 and on PhantomDB: the same answer."""
 
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
+from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster
 from kit.distributing import Distributor, exceptions
 from kit.frontend import Frontend
+from kit.gauges import metric
+from kit.rebalancing import local_groups
+from kit.rebalancing import run as run_command
 from kit.sqlfile import ask, brief, compare, differences, statements
 from kit.steady import settled, undisturbed
 
@@ -14,6 +18,8 @@ from phantomdb.client.processes import Cluster, NodeProcess
 
 HERE = Path(__file__).parent
 FILES = sorted(path.name for path in HERE.glob("*.sql"))
+#: The files that run through a node without shards with every change.
+QUICK = {"change.sql"}
 DIFFERENCES = HERE / "differences.toml"
 UNDISTRIBUTED = HERE / "undistributed.toml"
 _TABLE = re.compile(r'\bCREATE TABLE (?:IF NOT EXISTS )?("[^"]+"|[\w.]+)', re.IGNORECASE)
@@ -102,6 +108,54 @@ def test_distributed_tables_on_three_nodes_have_postgresqls_answer(
             run_file(name, "simple", wanted, found, is_distributed=True)
 
     settled(run)
+
+
+@pytest.fixture(scope="module")
+def empty_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
+    """Run a cluster of two, and give the node that holds no shards."""
+    with running_cluster(tmp_path_factory.mktemp("drained"), nodes=2) as cluster:
+        drained = cluster.nodes[1]
+        run_command(drained, "node", "drain", drained.name)
+        yield drained
+        assert local_groups(drained) == {SYSTEM_GROUP, ROWS_GROUP}
+        assert metric(drained, "remote_shard_reads") > 0
+
+
+@pytest.mark.parametrize(
+    "name", [it if it in QUICK else pytest.param(it, marks=pytest.mark.slow) for it in FILES]
+)
+def test_a_node_without_shards_has_postgresqls_answer(
+    oracle: int, empty_node: NodeProcess, name: str
+) -> None:
+    def run() -> None:
+        with Frontend.connect(oracle) as wanted, Frontend.connect(empty_node.pg.port) as found:
+            run_file(name, "simple", wanted, found, is_distributed=True)
+
+    settled(run)
+
+
+def test_remote_shards_are_read_in_pages_under_a_transactions_own_writes(
+    oracle: int, empty_node: NodeProcess
+) -> None:
+    script = [
+        "BEGIN ISOLATION LEVEL REPEATABLE READ",
+        "DELETE FROM paged WHERE k % 7 = 0 AND k < 3000",
+        "UPDATE paged SET v = 'own' WHERE k % 500 = 1",
+        "INSERT INTO paged VALUES (-1, 'first'), (9000, 'last')",
+        "SELECT k, v FROM paged ORDER BY k",
+        "SELECT k, v FROM paged WHERE k < 3500 ORDER BY k DESC",
+        "SELECT count(*), sum(b.k) FROM paged a JOIN paged b ON b.k = a.k * 37 % 4001",
+        "ROLLBACK",
+    ]
+    with Frontend.connect(oracle) as wanted, Frontend.connect(empty_node.pg.port) as found:
+        for session in (wanted, found):
+            session.query("CREATE TABLE paged (k int PRIMARY KEY, v text)")
+            session.query("INSERT INTO paged SELECT k, md5(k::text) FROM generate_series(1, 4000) k")
+        distribute = "SELECT create_distributed_table('paged', 'k', shard_count => 4)"
+        assert not found.query(f"{distribute}; SET phantom.pushdown = off").errors
+        for sql in [*script, "DROP TABLE paged"]:
+            theirs, ours = wanted.query(sql), found.query(sql)
+            assert (ours.errors, ours.rows) == ([], theirs.rows), sql
 
 
 def test_every_undistributed_table_is_of_a_file() -> None:
