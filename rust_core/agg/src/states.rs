@@ -170,14 +170,10 @@ impl States {
                 each_row(groups, column, selection, |group, _| states[group] += 1);
             }
             (Vectors::Integers(states), Values::Int2(values)) => {
-                each_row(groups, column, selection, |group, row| {
-                    states[group].add(values[row].into());
-                });
+                each_row(groups, column, selection, |at, row| states[at].add(values[row].into()));
             }
             (Vectors::Integers(states), Values::Int4(values)) => {
-                each_row(groups, column, selection, |group, row| {
-                    states[group].add(values[row].into());
-                });
+                each_row(groups, column, selection, |at, row| states[at].add(values[row].into()));
             }
             (Vectors::Integers(states), Values::Int8(values)) => {
                 each_row(groups, column, selection, |group, row| states[group].add(values[row]));

@@ -226,7 +226,7 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
         }
         Body::Commit { index } => put_u64(out, index.0),
         Body::TooFarBehind { released: Position { index, term: Term(0) } } => {
-            put_u64(out, index.next().0)
+            put_u64(out, index.next().0);
         }
         Body::TooFarBehind { released } => put_position(out, *released),
         Body::Round { context: number }

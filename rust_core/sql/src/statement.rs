@@ -82,6 +82,7 @@ pub struct ResultColumn {
 
 /// What a statement does.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a statement has one, behind its `Arc`")]
 pub enum Body {
     /// Nothing: the text was empty.
     Empty,

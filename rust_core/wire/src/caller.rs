@@ -268,10 +268,10 @@ mod tests {
         for cut in 0..output.len() {
             let mut caller = Caller::default();
             assert!(caller.receive(output[..cut].to_vec()).is_none());
-            let called = caller.receive(output[cut..].to_vec()).expect("it has ended");
+            let end = caller.receive(output[cut..].to_vec()).expect("it has ended");
             let rows = vec![vec![Some(b"hi".to_vec()), None]];
-            assert_eq!(called.results, Ok(vec![Rows { columns: Vec::new(), rows, count: 1 }]));
-            assert!(called.is_in_block);
+            assert_eq!(end.results, Ok(vec![Rows { columns: Vec::new(), rows, count: 1 }]));
+            assert!(end.is_in_block);
         }
     }
 

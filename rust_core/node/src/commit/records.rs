@@ -147,9 +147,9 @@ impl Records {
         let at = engine.snapshot();
         let (start, end) = records_span(group);
         let span = Span { start: Some(&start), end: Some(&end) };
-        let scan = engine.scan(&at, KEYSPACE, span, Direction::Forward);
-        let mut scan = scan.map_err(failed)?;
-        while let Some((key, value)) = scan.next().map_err(failed)? {
+        let rows = engine.scan(&at, KEYSPACE, span, Direction::Forward);
+        let mut rows = rows.map_err(failed)?;
+        while let Some((key, value)) = rows.next().map_err(failed)? {
             let (Some(name), Ok(record)) = (parse_key(key), Record::read(value)) else {
                 let message = "the record of a prepared transaction is damaged";
                 return Err(Error::new(sqlstate::DATA_CORRUPTED, message));

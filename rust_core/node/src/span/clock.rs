@@ -29,6 +29,7 @@ pub enum Coverage {
 
 /// A node, as a round sees it.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 struct Asked {
     has_answered: bool,
     is_down: bool,

@@ -76,7 +76,7 @@ impl Group {
     }
 
     fn count_votes(&mut self, cx: &mut Context<'_>) {
-        let (voters, needed) = (self.members().voters.len(), self.quorum());
+        let (voter_count, needed) = (self.members().voters.len(), self.quorum());
         let (Role::Candidate(votes) | Role::PreCandidate(votes)) = &self.role else { return };
         let has_own = votes.granted.contains(&self.me.replica);
         if self.count_voters(&votes.granted) >= needed && has_own {
@@ -84,7 +84,7 @@ impl Group {
                 Role::PreCandidate(_) => self.stand(cx),
                 _ => self.become_leader(cx),
             }
-        } else if voters - self.count_voters(&votes.refused) < needed {
+        } else if voter_count - self.count_voters(&votes.refused) < needed {
             self.role = Role::Follower;
         }
     }

@@ -407,7 +407,9 @@ impl Machine {
             self.note_news(gid, at);
         }
         let out = &mut self.out;
-        std::mem::take(&mut out.met).into_iter().for_each(|peer| self.support.meet(peer));
+        for peer in std::mem::take(&mut out.met) {
+            self.support.meet(peer);
+        }
         let ready = Ready {
             records: std::mem::take(&mut out.records),
             messages: std::mem::take(&mut out.messages),

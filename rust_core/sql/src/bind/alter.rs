@@ -205,11 +205,7 @@ impl Binder<'_> {
                 }
                 let key = found.keys.pop().expect("it is one of them");
                 if let Some(table) = self.context.catalog.table(&of.0, &of.1) {
-                    // Where one stands that is not there, nobody is told.
-                    let is_absent = |error: &Error| error.sqlstate == sqlstate::UNDEFINED_COLUMN;
-                    self.key_columns(&columns_after(table, before), &key).map_err(|error| {
-                        if is_absent(&error) { error.with_position(0) } else { error }
-                    })?;
+                    self.key_columns(&columns_after(table, before), &key).map_err(without_place)?;
                 }
                 Ok(vec![Action::AddIndex(key.into_index())])
             }
@@ -233,12 +229,10 @@ impl Binder<'_> {
             (AlterTableType::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
                 Ok(vec![Action::SetType(self.new_type(definition, &command.name, of)?)])
             }
-            (AlterTableType::AtSetRelOptions, Some(Node::List(list))) => {
-                table_options::actions(&list.items, true)
-            }
-            (AlterTableType::AtResetRelOptions, Some(Node::List(list))) => {
-                table_options::actions(&list.items, false)
-            }
+            (
+                kind @ (AlterTableType::AtSetRelOptions | AlterTableType::AtResetRelOptions),
+                Some(Node::List(list)),
+            ) => table_options::actions(&list.items, kind == AlterTableType::AtSetRelOptions),
             _ => Ok(vec![self.action(command, of)?]),
         }
     }
@@ -338,4 +332,9 @@ fn spaced(name: &str) -> String {
         spaced.push(letter.to_ascii_uppercase());
     }
     spaced
+}
+
+/// Removes the position from the error of an absent column, as PostgreSQL does.
+fn without_place(error: Error) -> Error {
+    if error.sqlstate == sqlstate::UNDEFINED_COLUMN { error.with_position(0) } else { error }
 }

@@ -85,16 +85,7 @@ impl Binder<'_> {
         self.primary_key(&mut table, primary)?;
         self.unique_keys(&mut table, unique)?;
         table.checks = self.new_checks(&table.described(), &found.checks)?;
-        let is_key = |name: &String| {
-            *name == table.primary_key_name || table.indexes.iter().any(|it| it.name == *name)
-        };
-        if let Some(check) = table.checks.iter().find(|check| is_key(&check.name)) {
-            let message = format!(
-                "constraint \"{}\" for relation \"{}\" already exists",
-                check.name, table.name.1
-            );
-            return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
-        }
+        refuse_check_named_like_key(&table)?;
         Ok(Body::Schema(SchemaChange::CreateTable(table)))
     }
 
@@ -351,4 +342,18 @@ pub(super) fn refuse_key_options(constraint: &protobuf::Constraint) -> Result<()
         _ => return Ok(()),
     };
     Err(Error::unsupported(format!("{absent} of a {what}")))
+}
+
+fn refuse_check_named_like_key(table: &CreateTable) -> Result<()> {
+    let is_key = |name: &String| {
+        *name == table.primary_key_name || table.indexes.iter().any(|it| it.name == *name)
+    };
+    if let Some(check) = table.checks.iter().find(|check| is_key(&check.name)) {
+        let message = format!(
+            "constraint \"{}\" for relation \"{}\" already exists",
+            check.name, table.name.1
+        );
+        return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+    }
+    Ok(())
 }

@@ -85,9 +85,9 @@ pub(super) fn explain(
     let target = Target { expr, name: COLUMN.to_owned(), hidden: false, origin: (0, 0) };
     let query = Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]);
     let query = Query { parameters: prepared.parameters.clone(), ..query };
-    let explained = Some(Arc::new(with_analysis(planned, names, &options)));
+    let analyzed = Some(Arc::new(with_analysis(planned, names, &options)));
     let prepared = Prepared { cluster_call: None, ..prepared };
-    Ok(explaining(prepared, Planned { explained, ..Planned::new(query, Vec::new()) }, ty))
+    Ok(explaining(prepared, Planned { explained: analyzed, ..Planned::new(query, Vec::new()) }, ty))
 }
 
 /// The statement itself, which returns its plan when it is executed.

@@ -129,8 +129,7 @@ impl Fragment {
             format.names = format.names.fixed();
             system = SystemRows::of(&tables, &eval.format.names)?;
         }
-        let tables: Arc<[_]> = tables.into();
-        let known: Arc<[_]> = known.into();
+        let (tables, known): (Arc<[_]>, Arc<[_]>) = (tables.into(), known.into());
         let mut analyzed = None;
         if query.analysis.is_some() {
             let clock = clock.ok_or_else(|| Error::internal("times are told without a clock"))?;

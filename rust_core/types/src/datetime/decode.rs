@@ -669,8 +669,8 @@ mod tests {
 
     #[test]
     fn the_fast_path_agrees_with_the_general_one() {
-        let (asked, zone) = (std::cell::Cell::new(false), TimeZone::default());
-        let today = Today { now: 0, asked: &asked, zone: &zone, order: DateOrder::default() };
+        let (asked, zone) = (std::cell::Cell::new(false), TimeZone::utc());
+        let today = Today { now: 0, asked: &asked, zone: &zone, order: DateOrder::Dmy };
         let mut fast_count = 0;
         for date in ["2024-02-29", "2023-02-29", "1000-12-31", "0999-01-01", "2024-13-01"] {
             for time in ["", " 23:59:59", "T00:00:00", " 24:00:00", " 12:00:60", " 1x:00:00"] {

@@ -296,7 +296,7 @@ impl RespSession {
         };
         match called.results {
             Ok(mut results) => {
-                batch.reply(results.pop().unwrap_or_default(), context, &mut self.out)
+                batch.reply(results.pop().unwrap_or_default(), context, &mut self.out);
             }
             Err(error) if is_unknown(&error) && batch.is_write() => {
                 batch.fail(&mut self.out, |name| {

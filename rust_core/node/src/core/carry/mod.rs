@@ -118,7 +118,7 @@ impl NodeCore {
             Owner::Peer(peer, task) => self.spans.reply_to_peer(peer, task, news),
             Owner::Commit(number, group) => self.commits.reply(number, group, news, now),
             Owner::Remote(run, request) => {
-                self.remote_reads.answered((run, request), news, &self.runtime)
+                self.remote_reads.answered((run, request), news, &self.runtime);
             }
         }
     }

@@ -75,18 +75,18 @@ impl NodeCore {
     }
 
     /// Takes a peer's request to run a fragment, or its reply to one of this node.
-    pub(super) fn on_fragment_message(&mut self, peer: NodeId, section: Section, content: &[u8]) {
+    pub(super) fn on_fragment_message(&mut self, peer: NodeId, section: Section, message: &[u8]) {
         let context =
             gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
         let read = if section == Section::Requests {
             self.spans.on_fragment_request(
-                (peer, content),
+                (peer, message),
                 &self.catalog,
                 &mut self.gateway,
                 context,
             )
         } else {
-            self.spans.on_fragment_reply(content)
+            self.spans.on_fragment_reply(message)
         };
         if read.is_err() {
             phantom_base::mark!("a_message_of_a_fragment_did_not_decode");

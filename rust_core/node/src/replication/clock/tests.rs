@@ -234,7 +234,7 @@ fn form(walls_h: &[u64], seed: u64) -> Vec<(Set, Stamps)> {
     let members = walls_h.len();
     let begin = |hours: &u64| {
         let clock = Set::at(10_000, hours * HOUR_MS);
-        let stamps = restore(None, members, &clock);
+        let stamps = restore(None, members as u32, &clock);
         (clock, stamps)
     };
     let mut nodes: Vec<_> = walls_h.iter().map(begin).collect();

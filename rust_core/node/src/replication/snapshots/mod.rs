@@ -126,9 +126,13 @@ impl Snapshots {
 
     /// Closes the outgoing snapshots that `is_over` selects.
     fn close(&mut self, is_over: impl Fn(u64, &Outgoing) -> bool) {
-        for (name, _) in self.outgoing.extract_if(.., |name, it| is_over(*name, it)) {
-            self.worker.submit(Task::Close { name });
-        }
+        self.outgoing.retain(|&name, outgoing| {
+            let is_over = is_over(name, outgoing);
+            if is_over {
+                self.worker.submit(Task::Close { name });
+            }
+            !is_over
+        });
     }
 }
 

@@ -85,7 +85,7 @@ struct State {
 /// The snapshot worker of a node.
 pub struct Worker {
     engine: Arc<Engine>,
-    engine_worker: Arc<EngineWorker>,
+    flusher: Arc<EngineWorker>,
     applier: Arc<Applier>,
     mailbox: Mailbox<apply::Report>,
     chunk_bytes: usize,
@@ -101,13 +101,13 @@ fn is_stall(error: &Error) -> bool {
 impl Worker {
     /// Reports go to the applier's `mailbox`, so that they follow the last applied range of a group.
     pub fn new(
-        (engine, engine_worker): (Arc<Engine>, Arc<EngineWorker>),
+        (engine, flusher): (Arc<Engine>, Arc<EngineWorker>),
         applier: Arc<Applier>,
         mailbox: Mailbox<apply::Report>,
         chunk_bytes: usize,
     ) -> Self {
         let (waker, tasks, state) = Default::default();
-        Self { engine, engine_worker, applier, mailbox, chunk_bytes, waker, tasks, state }
+        Self { engine, flusher, applier, mailbox, chunk_bytes, waker, tasks, state }
     }
 
     pub fn submit(&self, task: Task) {
@@ -250,7 +250,7 @@ impl Worker {
             self.engine.apply(&[batch], &[], needs)?;
             *written += batch.len();
             if self.engine.has_frozen() {
-                self.engine_worker.ring();
+                self.flusher.ring();
             }
         }
     }
@@ -281,7 +281,7 @@ impl Worker {
             }
             None => {
                 if !state.waits.is_empty() {
-                    self.engine_worker.ring();
+                    self.flusher.ring();
                 }
                 return Ok(false);
             }

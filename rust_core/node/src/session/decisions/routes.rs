@@ -44,27 +44,27 @@ struct CachedPlan {
 
 /// Cached routes and distributed plans, by the hash of their query.
 pub struct Routes {
-    routes: Cache<u128, Route>,
+    groups: Cache<u128, Route>,
     plans: Cache<u128, CachedPlan>,
     plan_requests: u64,
 }
 
 impl Default for Routes {
     fn default() -> Self {
-        Self { routes: Cache::new(BOUNDS), plans: Cache::new(PLAN_BOUNDS), plan_requests: 0 }
+        Self { groups: Cache::new(BOUNDS), plans: Cache::new(PLAN_BOUNDS), plan_requests: 0 }
     }
 }
 
 impl Routes {
     /// The route of a statement, if it was decided for this catalog version.
     pub fn get(&self, statement: u128, catalog_version: u64) -> Option<Route> {
-        let route = self.routes.get(&statement).copied();
+        let route = self.groups.get(&statement).copied();
         route.filter(|route| route.catalog_version == catalog_version)
     }
 
     /// Caches a route.
     pub fn keep(&mut self, statement: u128, route: Route) {
-        self.routes.insert(statement, route, ROUTE_BYTES);
+        self.groups.insert(statement, route, ROUTE_BYTES);
     }
 
     /// The distributed plan of a statement, if it was made for this catalog version and no table has

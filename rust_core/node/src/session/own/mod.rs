@@ -159,7 +159,7 @@ impl Sessions {
     pub fn take_own_news(&mut self, below: &mut Below<'_>) -> OwnNews {
         let mut news = OwnNews::default();
         while self.own.len() > 0 {
-            let is_own = |id: &SessionId| self.own.open.get(id).is_some();
+            let is_own = |id: &SessionId| self.own.open.contains_key(id);
             let ids: Vec<SessionId> = self.notify.iter().copied().filter(is_own).collect();
             if ids.is_empty() {
                 break;

@@ -184,12 +184,11 @@ impl Sessions {
                 match effect {
                     Ok(effect) => {
                         running.sets = news.set;
-                        let (rows, notices) = (effect.count, Vec::new());
                         if !effect.rows.is_empty() {
                             let rows = Delivery { batch: effect.rows, credit: 0, memory };
                             running.batches.push_back(rows);
                         }
-                        running.end = Some(Outcome::Done { rows, notices });
+                        running.end = Some(Outcome::Done { rows: effect.count, notices: vec![] });
                     }
                     Err(error) => running.end = Some(Outcome::Failed(error)),
                 }

@@ -28,12 +28,12 @@ impl Spans {
     /// For bytes that no peer sends.
     pub fn on_fragment_request(
         &mut self,
-        (peer, content): (NodeId, &[u8]),
+        (peer, message): (NodeId, &[u8]),
         catalog: &Catalog,
         gateway: &mut Gateway,
         context: gateway::Context<'_>,
     ) -> Read<()> {
-        let (id, request) = Request::decode(content)?;
+        let (id, request) = Request::decode(message)?;
         let owner = Owner::Peer(peer, id);
         match request {
             Request::Run(_) if self.by_owner.contains_key(&owner) => {}

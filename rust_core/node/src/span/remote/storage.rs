@@ -243,9 +243,9 @@ impl Scan {
             Rows::Merged(rows.into_values().collect())
         };
         if self.is_backward {
-            self.left.1 = start
+            self.left.1 = start;
         } else {
-            self.left.0 = end
+            self.left.0 = end;
         }
         Ok(())
     }

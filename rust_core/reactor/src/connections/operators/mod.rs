@@ -154,7 +154,7 @@ impl Operator {
                     Heard::Expectation => socket.push(CONTINUE.to_vec()),
                     Heard::Wrong(refusal) => self.respond(socket, &refusal),
                     Heard::Request(request) if self.is_search => {
-                        self.take_search(request, socket, hands)
+                        self.take_search(request, socket, hands);
                     }
                     Heard::Request(request) => self.take(request, socket, hands),
                 },

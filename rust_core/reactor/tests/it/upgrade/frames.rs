@@ -45,7 +45,7 @@ fn parcels() -> Vec<Parcel> {
         group(Body::Rejected { prev: LogIndex(9), hint: last }),
         group(Body::Commit { index: LogIndex(11) }),
         group(Body::Resignation { served: Timestamp::MIN }),
-        group(Body::TooFarBehind { first: LogIndex(3) }),
+        group(Body::TooFarBehind { released: Position { index: LogIndex(2), term: Term(0) } }),
         Parcel::Heartbeat(Heartbeat { incarnation: 7, led: None, lines: vec![line, line] }),
         Parcel::HeartbeatAnswer(HeartbeatAnswer {
             free_space: FreeSpace::Enough,

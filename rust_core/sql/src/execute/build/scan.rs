@@ -30,13 +30,13 @@ impl Builder<'_> {
             shape.push(Source::Key(relation), TypeId::BYTEA);
             shape.push(Source::Version(relation), TypeId::INT8);
         }
-        let compiled = self.scan_conditions(relation, conditions)?;
+        let programs = self.scan_conditions(relation, conditions)?;
         let (formulas, compiler) = (&self.inputs.formulas, self.compiler());
         let parts = ScanParts {
             table: table.clone(),
             access: access(table, relation, conditions, (formulas, &compiler), first.order),
             key_filters: Vec::new(),
-            conditions: compiled,
+            conditions: programs,
             output: places(&columns),
             first_rows: first.rows,
             with_identity,

@@ -14,6 +14,7 @@ use crate::execute::op::{Operator, Progress, StepContext};
 use crate::execute::program::{Program, Source, narrow};
 
 /// What makes the rows for a row.
+#[expect(clippy::large_enum_variant, reason = "an operator has one, in its box")]
 pub(in crate::execute) enum Maker {
     /// Functions, side by side; counted, if there is a column for that.
     Calls { of: Vec<EachCall>, counted: bool },

@@ -222,18 +222,18 @@ impl FedScan {
 
     fn open(&mut self, mut parts: ScanParts, cx: &mut StepContext<'_>) -> Result<()> {
         let take = |(at, feed): (usize, &Arc<KeyFeed>)| Some((at, feed.keys.lock().take()?));
-        let mut fed: Vec<(usize, FedKeys)> =
+        let mut received: Vec<(usize, FedKeys)> =
             self.feeds.iter().enumerate().filter_map(take).collect();
         let feed = |at: usize| self.feeds.get(at).expect("it was enumerated");
         let mut bytes = 0;
         // The filter of the fewest keys probably drops the most rows.
-        fed.sort_by_key(|(_, keys)| keys.hashes.len());
-        for (at, keys) in &fed {
+        received.sort_by_key(|(_, keys)| keys.hashes.len());
+        for (at, keys) in &received {
             let filter = KeyFilter::new(&feed(*at).columns, &keys.hashes);
             bytes += filter.words.len() * size_of::<u64>();
             parts.key_filters.push(filter);
         }
-        let lookups = fed.into_iter().filter_map(|(at, keys)| {
+        let lookups = received.into_iter().filter_map(|(at, keys)| {
             let (lookup, prefixes) = (feed(at).lookup.as_ref()?, keys.prefixes?);
             Some((prefixes.len() as f64 * lookup.key_cost, at, lookup, prefixes, keys.prefix_bytes))
         });
