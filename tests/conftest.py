@@ -77,6 +77,13 @@ def sharding_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProc
 
 
 @pytest.fixture(scope="session")
+def search_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Run three nodes with search listeners, for all tests that do them no harm."""
+    with running_cluster(tmp_path_factory.mktemp("search-three"), serves_search=True) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
 def sharding_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Run three nodes for tests that distribute tables."""
     with running_cluster(tmp_path_factory.mktemp("three-sharded"), nodes=3) as cluster:

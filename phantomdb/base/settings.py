@@ -148,6 +148,8 @@ class NodeSettings:
     listen_pg_read: Address | None = None
     #: The address for clients of the Redis protocol, if any.
     listen_resp: Address | None = None
+    #: The address for clients of the search API, if any.
+    listen_search: Address | None = None
     #: Whether the core answers the most frequent Redis commands without Python.
     resp_shortcut: bool = True
     #: Names and values. The cluster acts on `nofailover` and `noloadbalance`.

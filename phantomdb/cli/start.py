@@ -297,6 +297,12 @@ def _join_entry(text: str) -> Address | Source:
     help="Address for Redis clients, such as 127.0.0.1:6379. Off unless given.",
 )
 @click.option(
+    "--listen-search",
+    type=_Address(),
+    default=None,
+    help="Address for Elasticsearch clients, such as 127.0.0.1:9200. Off unless given.",
+)
+@click.option(
     "--resp-shortcut/--no-resp-shortcut",
     default=True,
     hidden=True,
@@ -391,6 +397,7 @@ def start(
     listen_pg: tuple[Address, ...],
     listen_pg_read: Address | None,
     listen_resp: Address | None,
+    listen_search: Address | None,
     resp_shortcut: bool,
     listen_unix: str | None,
     listen_peer: tuple[Address, ...],
@@ -437,6 +444,7 @@ def start(
         listen_admin=listen_admin,
         listen_pg_read=listen_pg_read,
         listen_resp=listen_resp,
+        listen_search=listen_search,
         resp_shortcut=resp_shortcut,
         tags=tags,
         listen_unix=listen_unix,

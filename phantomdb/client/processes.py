@@ -78,6 +78,7 @@ class NodeProcess:
         memory_bytes: int = MEMORY_BYTES,
         sql_memory_bytes: int = SQL_MEMORY_BYTES,
         resp: Address | None = None,
+        search: Address | None = None,
     ) -> None:
         self.name = name
         self.directory = directory
@@ -87,6 +88,7 @@ class NodeProcess:
         self.admin = admin
         #: The address of the Redis listener, if there is one.
         self.resp = resp
+        self.search = search
         self._clock = clock
         self._command = [
             *command,
@@ -94,6 +96,7 @@ class NodeProcess:
             *("--memory", str(memory_bytes), "--sql-memory", str(sql_memory_bytes)),
             *("--listen-pg", str(pg), "--listen-peer", str(peer), "--listen-admin", str(admin)),
             *(("--listen-resp", str(resp)) if resp else ()),
+            *(("--listen-search", str(search)) if search else ()),
             *(("--join", ",".join(map(str, join))) if list(join) not in ([], [peer]) else ()),
         ]
         self._process: subprocess.Popen[bytes] | None = None
@@ -250,9 +253,10 @@ class Cluster:
         memory_bytes: int = MEMORY_BYTES,
         sql_memory_bytes: int = SQL_MEMORY_BYTES,
         serves_resp: bool = False,
+        serves_search: bool = False,
     ) -> None:
         assert nodes > 0, "a cluster has a node"
-        ports = free_ports((4 if serves_resp else 3) * nodes, random)
+        ports = free_ports((3 + serves_resp + serves_search) * nodes, random)
         addresses = [Address("127.0.0.1", port) for port in ports]
         self._clock = clock
         self._random = random
@@ -273,6 +277,7 @@ class Cluster:
                 admin=addresses[3 * at + 2],
                 join=addresses[1 : 3 * nodes : 3],
                 resp=addresses[3 * nodes + at] if serves_resp else None,
+                search=addresses[at - nodes] if serves_search else None,
             )
             for at in range(nodes)
         )
@@ -311,12 +316,18 @@ class Cluster:
             join = str(next(node.peer for node in self.nodes if node.is_running))
         # A stopped node keeps its ports, though they look free.
         taken = {it.port for node in self.nodes for it in (node.pg, node.peer, node.admin)}
-        taken |= {node.resp.port for node in self.nodes if node.resp}
-        ports = [port for port in free_ports(3 + len(taken), self._random) if port not in taken]
-        pg, peer, admin = (Address("127.0.0.1", port) for port in ports[:3])
+        taken |= {it.port for node in self.nodes for it in (node.resp, node.search) if it}
+        ports = [port for port in free_ports(4 + len(taken), self._random) if port not in taken]
+        pg, peer, admin, search = (Address("127.0.0.1", port) for port in ports[:4])
         folder = f"n{len(self.nodes) + 1}"
         node = self._new_node(
-            name or folder, self.directory / folder, pg=pg, peer=peer, admin=admin, join=[join]
+            name or folder,
+            self.directory / folder,
+            pg=pg,
+            peer=peer,
+            admin=admin,
+            join=[join],
+            search=search if self.nodes[0].search else None,
         )
         self.nodes += (node,)
         node.start(*options)

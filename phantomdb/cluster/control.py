@@ -17,6 +17,7 @@ from phantomdb.wire import messages
 from phantomdb.wire.cache import CacheAnswer, CacheRequest
 from phantomdb.wire.membership import NodeListUpdate
 from phantomdb.wire.messages import DiskReport, GroupReport, HandOver, MalformedMessage, NodeReport
+from phantomdb.wire.search import SearchPart
 from phantomdb.wire.snapshots import SnapshotMessage
 
 logger = logging.getLogger(__name__)
@@ -43,6 +44,7 @@ class Control:
         self._disks = disks
         #: Set on a node with a Redis listener.
         self.on_cache_message: Callable[[int, CacheRequest | CacheAnswer], None] = lambda *_: None
+        self.on_search_message: Callable[[int, SearchPart], None] = lambda *_: None
 
     def received(self, event: ControlReceived) -> None:
         """Handle one message."""
@@ -63,6 +65,8 @@ class Control:
                 self._disks.heard(peer, report)
             case NodeListUpdate() as update:
                 self._membership.on_update(update)
+            case SearchPart() as part:
+                self.on_search_message(peer, part)
             case CacheRequest() | CacheAnswer() as for_cache:
                 self.on_cache_message(peer, for_cache)
             case other if isinstance(other, SnapshotMessage):

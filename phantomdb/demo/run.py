@@ -12,7 +12,7 @@ import psycopg
 from phantomdb.base.errors import InUse, PhantomError
 from phantomdb.base.world import Clock, Random
 from phantomdb.client.processes import Cluster
-from phantomdb.demo import bank, cache, flights, shards, trouble
+from phantomdb.demo import bank, cache, flights, search, shards, trouble
 from phantomdb.demo.check import Check, Checks
 from phantomdb.demo.load import Loader, compare_counts
 from phantomdb.demo.oracle import Oracle, differences
@@ -74,6 +74,7 @@ class Demo:
                 clock=self._clock,
                 random=self._random,
                 serves_resp=folder is not None,
+                serves_search=folder is not None,
             )
             output.heading(f"A cluster of {plan.nodes} in {directory}")
             with cluster:
@@ -116,6 +117,8 @@ class Demo:
         self._ask(cluster, oracle)
         output.heading("Redis protocol: a cache that is never stale")
         cache.show(cluster, checks)
+        output.heading("Search with Elasticsearch's API")
+        search.show(cluster, checks)
         writes = None
         if plan.has_trouble:
             output.heading("Trouble: kill -9 of a leader, during transfers across shards")

@@ -39,6 +39,7 @@ from phantomdb.core.events import (
     MembersChanged,
     MemberTooFarBehind,
     NetworkChanged,
+    SearchRequest,
     SessionWants,
     ShardsAllocated,
     SlowStatement,
@@ -114,6 +115,8 @@ class Events:
         on_resp: Callable[[RespEvent], None],
     ) -> None:
         self._on_resp = on_resp
+        #: Also gets the changes of links, which end the calls to other nodes.
+        self.on_search: Callable[[SearchRequest | LinkUp | LinkDown], None] = lambda _event: None
         self._shards = shards
         self._transactions = transactions
         self._snapshots = snapshots
@@ -134,16 +137,20 @@ class Events:
         match event:
             case _ if isinstance(event, RespEvent):
                 self._on_resp(event)
+            case SearchRequest():
+                self.on_search(event)
             case SessionWants():
                 self._decisions.wanted(event)
             case CommitReplies() | CommitExpired() | LongLockWait():
                 self._transactions.take(event)
             case LinkUp():
                 self._links.came(event)
+                self.on_search(event)
                 self._roster.linked(event.peer)
                 self._shards.on_group_changed()
             case LinkDown():
                 self._links.went(event)
+                self.on_search(event)
             case ElectionDue(groups):
                 self._elections.due(groups)
             case ControlReceived():

@@ -26,6 +26,7 @@ from phantomdb.serve.health import (
     SqlMemory,
 )
 from phantomdb.serve.metrics import exposition
+from phantomdb.serve.search_metrics import SearchMetrics
 
 #: The version of Patroni whose API is emulated.
 PATRONI_VERSION = "4.0.0"
@@ -102,6 +103,7 @@ class NodeHealth:
         self.missing: Mapping[str, str] = {}
         #: Returns the counts of the Redis service, if the node has one.
         self.cache_stats: Callable[[], dict[str, int]] = dict
+        self.search_metrics = SearchMetrics()
 
     def profile(self, phase: str) -> Profile:
         """Return the data that the reactor needs from Python to answer health checks."""
@@ -174,7 +176,9 @@ class NodeHealth:
         """Return the Prometheus text and its content type."""
         node = self._node
         stats = node.stats() | self.cache_stats()
-        return exposition(stats, node.distributions(), node.status(), self.cluster())
+        return exposition(
+            stats, node.distributions(), node.status(), self.cluster(), self.search_metrics
+        )
 
     def cluster(self) -> ClusterHealth:
         """Return the members, in Patroni's terms, and the groups with their replicas."""

@@ -40,6 +40,11 @@ from phantomdb.serve.admin.dispatch import AdminApi
 logger = logging.getLogger(__name__)
 
 
+def _reachable(bound: Address, pg: Address) -> str:
+    """Return a listener's address for clients. A wildcard host becomes that of `pg`."""
+    return str(Address(pg.host, bound.port) if is_any(bound.host) else bound)
+
+
 class Launcher:
     """Starts one node, runs it, stops it."""
 
@@ -153,6 +158,8 @@ class Launcher:
             node, parts.configured, parts.switcher, self, world.random, parts.shards.operations
         )
         reactor.on_event = parts.events(listener_events, nursery).take
+        for listener in listeners.search:
+            parts.search.listen(reactor, world.random, _reachable(listener.address, own.pg))
         for event in self._backlog:
             reactor.on_event(event)
         admission = Admission(node, parts.membership, parts.roster, lan_names(settings.discovery))
@@ -239,9 +246,9 @@ class Launcher:
         sessions = self._slots.sessions(self._settings.limits)
         logger.info("serving at most %d sessions", sessions)
         ready = {"node": own.name, "pg": own.pg, "peer": own.peer, "admin": own.admin}
-        for listener in listeners.resp:
-            host = Address.parse(own.pg).host if is_any(listener.address.host) else None
-            ready["resp"] = str(Address(host or listener.address.host, listener.address.port))
+        for name, optional in (("resp", listeners.resp), ("search", listeners.search)):
+            for listener in optional:
+                ready[name] = _reachable(listener.address, Address.parse(own.pg))
         try:
             say_ready(json.dumps(ready))
         except OSError as error:

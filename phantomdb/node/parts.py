@@ -32,13 +32,28 @@ from phantomdb.node.housekeeping import Housekeeper
 from phantomdb.node.logs.disks import DiskLog
 from phantomdb.node.sharding import ShardServices
 from phantomdb.node.stopping import Stopping
+from phantomdb.search.node import NodeSearch
 from phantomdb.session.decisions import Decisions
 from phantomdb.transactions.service import TransactionService
 from phantomdb.wire.cache import CACHE
 from phantomdb.wire.messages import NodeReport
+from phantomdb.wire.search import SEARCH
 
 if TYPE_CHECKING:
     from phantomdb.caching.service import CacheService
+
+
+def _first_report(software: str, read_port: int, settings: NodeSettings) -> NodeReport:
+    return NodeReport(
+        "starting",
+        software,
+        position=0,
+        has_caught_up=False,
+        lag_bytes=0,
+        lag_ms=0,
+        read_port=read_port,
+        tags=dict(settings.tags),
+    )
 
 
 class Parts:
@@ -108,6 +123,8 @@ class Parts:
             configured=self.configured,
             network=lambda: self._elections.network,
         )
+        searching = partial(self.links.reading, SEARCH)
+        self.search = NodeSearch(survey, roster, searching, self.health.search_metrics)
         self._cache = self._make_cache(world, resp_port) if resp_port else None
 
     def _make_cache(self, world: World, port: int) -> "CacheService":
@@ -131,7 +148,9 @@ class Parts:
         if self._cache is not None:
             control.on_cache_message = self._cache.peers.on_message
         functions = ClusterFunctions(self.shards.operations, self._publish)
-        return Events(
+        self.search.start(nursery)
+        control.on_search_message = self.search.on_message
+        events = Events(
             listeners,
             self.links,
             Decisions(self.node, nursery, self.shards.groups.place, functions.answer),
@@ -147,6 +166,8 @@ class Parts:
             transactions=self._transactions,
             on_resp=self._cache.take if self._cache else lambda _event: None,
         )
+        events.on_search = self.search.take
+        return events
 
     async def start(self, nursery: trio.Nursery) -> None:
         """Start them all; returns once statements can be answered, with the cluster's settings."""

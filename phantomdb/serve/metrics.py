@@ -13,9 +13,10 @@ from prometheus_client.core import (
 from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 
 from phantomdb.core import GroupStatus
-from phantomdb.core.distributions import Distributions
+from phantomdb.core.distributions import Distributions, Histogram
 from phantomdb.core.profile import SERVER_VERSION
 from phantomdb.serve.health import ClusterHealth
+from phantomdb.serve.search_metrics import COUNTERS, HISTOGRAMS, SearchMetrics
 
 _GAUGES = {
     "table_bytes": "Bytes in table files.",
@@ -146,11 +147,13 @@ def exposition(
     distributions: Distributions,
     groups: Sequence[GroupStatus],
     cluster: ClusterHealth,
+    search: SearchMetrics | None = None,
 ) -> tuple[bytes, str]:
     """Return the text of `/metrics` and its content type."""
     metrics = [
         *_of_stats(stats),
         *_of_distributions(distributions),
+        *_of_search(search or SearchMetrics()),
         *_of_groups(groups),
         *_of_cluster(cluster),
     ]
@@ -183,10 +186,21 @@ def _of_distributions(distributions: Distributions) -> Iterator[Metric]:
         ("statement_seconds", "Time from request to last response byte.", distributions.statements),
         ("log_sync_seconds", "Time for a log write to become durable.", distributions.syncs),
     ):
-        buckets = [(str(le).replace("inf", "+Inf"), n) for le, n in histogram.within.items()]
-        yield HistogramMetricFamily(f"phantomdb_{name}", help_, buckets, histogram.sum_s)
+        yield _histogram(name, help_, histogram)
     errors = dict.fromkeys(_EXPECTED, 0) | dict(distributions.errors)
     yield _by("errors", "Errors sent to clients.", "sqlstate", errors)
+
+
+def _of_search(search: SearchMetrics) -> Iterator[Metric]:
+    for name, help_ in COUNTERS.items():
+        yield CounterMetricFamily(f"phantomdb_search_{name}", help_, value=search.counts[name])
+    for name, help_ in HISTOGRAMS.items():
+        yield _histogram(f"search_{name}", help_, search.timings[name].histogram())
+
+
+def _histogram(name: str, help_: str, histogram: Histogram) -> Metric:
+    buckets = [(str(le).replace("inf", "+Inf"), n) for le, n in histogram.within.items()]
+    return HistogramMetricFamily(f"phantomdb_{name}", help_, buckets, histogram.sum_s)
 
 
 def _of_groups(groups: Sequence[GroupStatus]) -> Iterator[Metric]:

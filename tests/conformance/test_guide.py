@@ -16,11 +16,13 @@ def test_a_page_runs_as_it_stands(request: pytest.FixtureRequest, page: Path) ->
     code = "\n".join(CODE.findall(page.read_text()))
     distributes = "create_distributed_table" in code
     fixture = "sharding_cluster" if distributes else "shared_cluster"
+    fixture = "search_cluster" if "opensearchpy" in code else fixture
     cluster: Cluster = request.getfixturevalue("cache_cluster" if "redis" in code else fixture)
     ports = {}
     for number, node in enumerate(cluster.nodes, 5001):
         assert str(number) in code, "it knows all nodes"
         ports[str(number)] = node.pg.port
     ports |= {str(at): node.resp.port for at, node in enumerate(cluster.nodes, 6381) if node.resp}
+    ports |= {str(n): it.search.port for n, it in enumerate(cluster.nodes, 9201) if it.search}
     code = re.sub("|".join(ports), lambda found: str(ports[found[0]]), code)
     exec(compile(code, page.name, "exec"), {"__name__": page.stem})

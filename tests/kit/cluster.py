@@ -50,6 +50,7 @@ def running_cluster(
     memory_bytes: int = MEMORY_BYTES,
     sql_memory_bytes: int = SQL_MEMORY_BYTES,
     serves_resp: bool = False,
+    serves_search: bool = False,
 ) -> Iterator[Cluster]:
     """Run a cluster that serves; afterwards its nodes are ended and have ended well."""
     cluster = Cluster(
@@ -61,6 +62,7 @@ def running_cluster(
         memory_bytes=memory_bytes,
         sql_memory_bytes=sql_memory_bytes,
         serves_resp=serves_resp,
+        serves_search=serves_search,
     )
     try:
         with cluster:

@@ -46,6 +46,7 @@ USES = {"run", "client", "test", "bench", "lint", "build", "data"}
 MODULES = {
     "_pytest": "pytest",
     "md5": "md-5",
+    "opensearchpy": "opensearch-py",
     "prometheus_client": "prometheus-client",
     "pytest_benchmark": "pytest-benchmark",
 }

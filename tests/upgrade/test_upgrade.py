@@ -18,7 +18,7 @@ from kit.cluster import running_cluster, session
 from upgrade.control_messages import MESSAGES
 
 from phantomdb.client.processes import NodeProcess
-from phantomdb.wire import cache, membership, messages
+from phantomdb.wire import cache, membership, messages, search
 from phantomdb.wire.snapshots import SnapshotMessage
 
 HERE = Path(__file__).parent
@@ -29,7 +29,7 @@ Row = tuple[Any, ...]
 #: Messages that release 0.1 did not have.
 NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver}
 NEWER |= {membership.Join, membership.Welcome, membership.NodeListUpdate, membership.Beacon}
-NEWER |= {cache.CacheRequest, cache.CacheAnswer}
+NEWER |= {cache.CacheRequest, cache.CacheAnswer, search.SearchPart}
 NEWER |= set(get_args(SnapshotMessage))
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7

@@ -24,7 +24,7 @@ def check_reachable(settings: NodeSettings) -> None:
     """Raise `UsageError` for a non-loopback address without `--certs` or `--insecure`."""
     if settings.is_insecure:
         return
-    optional = filter(None, (settings.listen_pg_read, settings.listen_resp))
+    optional = filter(None, (settings.listen_pg_read, settings.listen_resp, settings.listen_search))
     for address in (*settings.listen_pg, *optional, *settings.listen_peer, settings.listen_admin):
         if not is_loopback(address.host) and settings.certs is None:
             raise UsageError(

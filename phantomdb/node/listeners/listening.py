@@ -1,4 +1,4 @@
-"""Opens a node's listening sockets for peers, SQL and Redis clients, and the admin API.
+"""Opens a node's listening sockets for peers, SQL, Redis and search clients, and the admin API.
 
 They are opened first, so that a port in use is reported before anything is changed. The reactor
 then serves them, and identifies each by its position.
@@ -63,11 +63,12 @@ class Listeners:
             readers = (bind(settings.listen_pg_read),) if settings.listen_pg_read else ()
             admin = bind(settings.listen_admin)
             resp = (bind(settings.listen_resp),) if settings.listen_resp else ()
+            search = (bind(settings.listen_search),) if settings.listen_search else ()
         except BaseException:
             for listener in opened:
                 listener.close()
             raise
-        return cls(tuple(peers), tuple(clients), readers, admin, resp)
+        return cls(tuple(peers), tuple(clients), readers, admin, resp, search)
 
     def close(self) -> None:
         """Close the listening sockets. Established connections stay open."""

@@ -1,0 +1,90 @@
+"""Search in one shard on one node, beside OpenSearch 2.19 without its request cache.
+
+`PHANTOMDB_BENCH_DOCUMENTS` is the size, 100,000 by default. `PHANTOMDB_BENCH_S` is how long a cell
+takes, 5 s by default, after a warm-up of the same length. A target is printed, and never asserted.
+"""
+
+import os
+import statistics
+import time
+
+import pytest
+from kit.cluster import running_cluster
+from kit.cpu import used_s
+from kit.opensearch import opensearch
+from kit.search import MAPPINGS, corpus, send
+from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer, verdict
+
+pytestmark = pytest.mark.timeout(1_800)
+
+DOCUMENTS = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
+SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
+NAMES = ("PhantomDB", "OpenSearch")
+
+
+def fill(server, index, bodies):
+    """Return the seconds until all documents are searchable, and the server's processor time."""
+    body = {"settings": {"number_of_replicas": 0}, "mappings": MAPPINGS}
+    assert send(server.search, "PUT", f"/{index}", body)[0] == 200
+    began, before_s = time.perf_counter(), used_s([server.pid])
+    for text in bodies:
+        assert not send(server.search, "POST", f"/{index}/_bulk", text)[1]["errors"]
+    send(server.search, "POST", f"/{index}/_refresh")
+    count = send(server.search, "GET", f"/{index}/_count")[1]["count"]
+    assert count == sum(text.count(b"\n") for text in bodies) // 2
+    return time.perf_counter() - began, used_s([server.pid]) - before_s
+
+
+@pytest.fixture(scope="module")
+def bodies():
+    return bulk_bodies(corpus(DOCUMENTS))
+
+
+@pytest.fixture(scope="module")
+def servers(tmp_path_factory, bodies):
+    folder = tmp_path_factory.mktemp("search")
+    with running_cluster(folder, nodes=1, serves_search=True) as cluster, opensearch() as peer:
+        for server in (cluster.nodes[0], peer):
+            fill(server, "products", bodies)
+        yield cluster.nodes[0], peer
+
+
+def ratio(servers, name, body, clients):
+    runs = []
+    for who, server in zip(NAMES, servers, strict=True):
+        hammer([server], "products", body, seconds=SECONDS, clients=clients)
+        runs.append(hammer([server], "products", body, seconds=SECONDS, clients=clients))
+        print(f"{name:15} {who:11}{runs[-1]}")
+    return runs[0].rate / runs[1].rate
+
+
+def test_filtered_aggregations(servers):
+    ratios = {kind: ratio(servers, kind, aggregating(kind), 1) for kind in AGGREGATIONS}
+    print(", ".join(f"{kind} {it:.2f}x" for kind, it in ratios.items()))
+    print(verdict("median", statistics.median(ratios.values()), 2))
+    print(verdict("least", min(ratios.values()), 0.8))
+
+
+@pytest.mark.parametrize("kind", QUERIES)
+def test_query_rate(servers, kind):
+    print(verdict(f"{kind} queries", ratio(servers, kind, QUERIES[kind], 16), 0.5))
+
+
+def test_bulk_until_searchable(servers, bodies):
+    """The first load, by the fixture, was the warm-up."""
+    runs = [fill(server, "again", bodies) for server in servers]
+    for who, (took_s, cpu_s) in zip(NAMES, runs, strict=True):
+        print(f"{who:11}{DOCUMENTS / took_s:8.0f} documents/s  {cpu_s:5.1f} s of CPU")
+    print(verdict("_bulk", runs[1][0] / runs[0][0], 0.6))
+
+
+def test_write_until_found(servers):
+    address, times_s = servers[0].search, []
+    for n in range(DOCUMENTS, DOCUMENTS + 300):
+        began = time.perf_counter()
+        send(address, "PUT", f"/products/_doc/{n}", {"n": n, "title": "fresh"})
+        found = send(address, "POST", "/products/_count", {"query": {"term": {"n": n}}})[1]
+        times_s.append(time.perf_counter() - began)
+        assert found["count"] == 1
+    print(f"p50 {1_000 * statistics.median(times_s):.1f} ms")
+    print(verdict("write until found, p99 in ms", 1_000 * sorted(times_s)[296], 20, at_most=True))

@@ -1,0 +1,1 @@
+"""Indexes: their mappings, their tables, and the documents in them."""

@@ -1,0 +1,1 @@
+"""The HTTP API: logins, routes and replies."""

@@ -1,0 +1,192 @@
+"""Serves the search listener: each request is a task, from its login to its reply.
+
+The reactor limits the connections and the bytes of their bodies, and delivers one request of a
+connection at a time.
+"""
+
+import io
+import logging
+import zlib
+from contextlib import AsyncExitStack
+from functools import partial
+from http import HTTPStatus
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.base.world import Random
+from phantomdb.cluster.rebalancing.survey import Survey
+from phantomdb.core import Reactor
+from phantomdb.core.events import HttpRequest
+from phantomdb.search import values
+from phantomdb.search.coordinator import Coordinator
+from phantomdb.search.cursors import Cursors
+from phantomdb.search.errors import SearchError, illegal, translated
+from phantomdb.search.indexes.catalog import Catalog
+from phantomdb.search.indexes.lifecycle import Lifecycle
+from phantomdb.search.indexes.sessions import Sessions
+from phantomdb.search.pacing import Pacer
+from phantomdb.search.query.source import SourceFilter
+from phantomdb.search.rest import cat, cluster, documents, indices, searches
+from phantomdb.search.rest.access import Access
+from phantomdb.search.rest.calls import Call, Router, Services, read_parameters
+from phantomdb.search.shards.executor import QueryExecutor
+from phantomdb.search.shards.peers import Peers
+from phantomdb.search.shards.topology import Topology
+from phantomdb.serve.search_metrics import SearchMetrics
+
+logger = logging.getLogger(__name__)
+
+#: The largest body after decompression. The reactor has the same limit before it.
+BODY_BYTES_MAX = 100 << 20
+#: Only so many requests with a body of more than `_LARGE_BYTES` are served at once.
+LARGE_AT_ONCE = 4
+_LARGE_BYTES = 256 << 10
+_INFLATED_AT_ONCE = 64 << 10
+_TIDY_S = 10.0
+_JSON, _VENDOR_JSON = "application/json", "application/vnd.elasticsearch+json"
+_CHALLENGE = ("www-authenticate", 'Basic realm="PhantomDB", charset="UTF-8"')
+
+#: A status, headers, and plain text or JSON.
+_Reply = tuple[int, list[tuple[str, str]], str | bytes]
+
+
+class SearchService:
+    """The search API of one node."""
+
+    def __init__(
+        self, reactor: Reactor, survey: Survey, peers: Peers, metrics: SearchMetrics, random: Random
+    ) -> None:
+        node = survey.node
+
+        def now_ms() -> int:
+            return node.stats()["wall_clock_ms"]
+
+        catalog, sessions, topology = Catalog(node), Sessions(node), Topology(survey, peers)
+        executor = QueryExecutor(topology, metrics)
+        coordinator = Coordinator(executor, metrics, now_ms)
+        cursors = Cursors(node.id, peers, coordinator, catalog, random)
+        self._services = Services(
+            node=node,
+            catalog=catalog,
+            sessions=sessions,
+            lifecycle=Lifecycle(catalog, sessions, random),
+            access=Access(node, sessions),
+            topology=topology,
+            executor=executor,
+            coordinator=coordinator,
+            cursors=cursors,
+            metrics=metrics,
+            random=random,
+            now_ms=now_ms,
+        )
+        cursors.search_in = partial(searches.search_in, self._services)
+        self._reactor = reactor
+        self._large = trio.Semaphore(LARGE_AT_ONCE)
+        self._router = Router()
+        for module in (cat, cluster, documents, indices, searches):
+            module.add_routes(self._router)
+
+    async def run(self) -> None:
+        """Release idle sessions and expired scrolls, until cancelled."""
+        while True:
+            await trio.sleep(_TIDY_S)
+            self._services.sessions.close_old()
+            self._services.cursors.forget_expired()
+
+    async def serve(self, request: HttpRequest) -> None:
+        """Answer one request. A bug fails the request, not the node."""
+        headers = dict(request.headers)
+        try:
+            status, own, body = await self._answer(request, headers)
+        except (SearchError, PhantomError) as failure:
+            status, own, body = _refusal(request, translated(failure))
+        except Exception:
+            logger.exception("%s %s failed", request.method, request.path)
+            error = SearchError(500, "exception", "internal error; the node's log has the details")
+            status, own, body = _refusal(request, error)
+        if isinstance(body, str):
+            content_type, body = "text/plain; charset=UTF-8", body.encode()
+        elif headers.get("accept", "").startswith(_VENDOR_JSON):
+            content_type = f"{_VENDOR_JSON};compatible-with=8"
+        else:
+            content_type = _JSON
+        counts = self._services.metrics.counts
+        counts["requests"] += 1
+        counts["errors"] += status >= HTTPStatus.BAD_REQUEST
+        # Elasticsearch's clients refuse a server without this header.
+        own += [("content-type", content_type), ("x-elastic-product", "Elasticsearch")]
+        self._reactor.respond(request.connection, status, own, body)
+
+    async def _answer(self, request: HttpRequest, headers: dict[str, str]) -> _Reply:
+        began = trio.current_time()
+        role = await self._services.access.role_of(request, headers)
+        route, index, name = self._router.find(request.method, request.path)
+        parameters = read_parameters(request.query, route)
+        call = Call(
+            self._services, role, request.method, index, name, parameters, request.body, began
+        )
+        is_pretty = call.flag("pretty")
+        encoding = headers.get("content-encoding", "identity").lower() if call.body else "identity"
+        if encoding == "identity" and len(call.body) <= _LARGE_BYTES:
+            result = await route.handler(call)
+        else:
+            async with AsyncExitStack() as stack:
+                await self._take_large(call, encoding, stack)
+                result = await route.handler(call)
+        if isinstance(result, str):
+            return call.status, call.headers, result
+        text = values.dumps(result)
+        if paths := parameters.get("filter_path"):
+            text = values.dumps(_filter_of(paths).apply(text.decode()))
+        return call.status, call.headers, values.indented(text) if is_pretty else text
+
+    async def _take_large(self, call: Call, encoding: str, stack: AsyncExitStack) -> None:
+        """Decompress a body. Once it proves large, wait for a slot, which `stack` then holds."""
+        if encoding == "identity":
+            await stack.enter_async_context(self._large)
+            return
+        if encoding not in ("gzip", "deflate"):
+            raise SearchError(
+                415, "illegal_argument_exception", "the encodings are gzip and deflate"
+            )
+        inflater, pacer = zlib.decompressobj(zlib.MAX_WBITS | 32), Pacer()
+        body, packed, has_slot = bytearray(), io.BytesIO(call.body), False
+        while not inflater.eof:
+            piece = inflater.unconsumed_tail or packed.read(_INFLATED_AT_ONCE)
+            try:
+                inflated = inflater.decompress(piece, _INFLATED_AT_ONCE)
+            except zlib.error as error:
+                raise illegal(f"the body cannot be decompressed: {error}") from None
+            if not (piece or inflated or inflater.eof):
+                raise illegal("the compressed body is cut short")
+            body += inflated
+            if len(body) > BODY_BYTES_MAX:
+                raise SearchError(413, "illegal_argument_exception", "a body has at most 100 MiB")
+            if len(body) > _LARGE_BYTES and not has_slot:
+                await stack.enter_async_context(self._large)
+                has_slot = True
+            await pacer.pause()
+        if inflater.unused_data or packed.read(1):
+            raise illegal("the compressed body is followed by more bytes")
+        call.body = bytes(body)
+
+
+def _filter_of(paths: str) -> SourceFilter:
+    patterns = [it.replace("**.", "*") for it in paths.split(",")]
+    excludes = [it[1:] for it in patterns if it.startswith("-")]
+    includes = [it for it in patterns if not it.startswith("-")]
+    return SourceFilter.read({"includes": includes, "excludes": excludes}, {})
+
+
+def _refusal(request: HttpRequest, error: SearchError) -> _Reply:
+    text = values.dumps(error.body(), is_pretty="pretty" in request.query)
+    if error.kind == "security_exception":
+        logger.warning(
+            "%s %s from %s is refused: %s",
+            request.method,
+            request.path,
+            request.whence,
+            error.reason,
+        )
+    return error.status, [_CHALLENGE] if error.status == HTTPStatus.UNAUTHORIZED else [], text

@@ -1,0 +1,1 @@
+"""Sends requests to the replicas of shards, on this node or on others."""

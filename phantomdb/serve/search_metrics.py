@@ -1,0 +1,53 @@
+"""The counts and timings of search on one node, which `/metrics` exports."""
+
+import bisect
+import itertools
+import math
+from collections import Counter
+from dataclasses import dataclass, field
+
+from phantomdb.core.distributions import Histogram
+
+_BOUNDS_S = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, math.inf)
+
+#: The help text of each histogram and counter, by its name after `phantomdb_search_`.
+HISTOGRAMS = {
+    "query_seconds": "Time of a search on its coordinating node.",
+    "shard_query_seconds": "Time until a replica answered this node's request for a shard.",
+    "aggregation_merge_seconds": "Time to merge and format the aggregations of a search.",
+}
+COUNTERS = {
+    "requests": "HTTP requests to the search listener.",
+    "errors": "Those that were answered with a status of 400 or more.",
+    "documents_written": "Documents that were created, updated or deleted.",
+    "node_failures": "Requests for a shard that a replica failed, or did not answer in time.",
+    "hedges": "Requests for a shard that were sent to another replica, as the first was slow.",
+    "partial_results": "Searches that were answered without some shards.",
+    "shards_served": "Requests for a shard that a replica on this node answered.",
+}
+
+
+class Timings:
+    """A histogram of durations."""
+
+    def __init__(self) -> None:
+        self._counts = [0] * len(_BOUNDS_S)
+        self._sum_s = 0.0
+
+    def add(self, seconds: float) -> None:
+        """Count one duration."""
+        self._counts[bisect.bisect_left(_BOUNDS_S, seconds)] += 1
+        self._sum_s += seconds
+
+    def histogram(self) -> Histogram:
+        """Return the cumulative counts."""
+        within = zip(map(float, _BOUNDS_S), itertools.accumulate(self._counts), strict=True)
+        return Histogram(dict(within), self._sum_s)
+
+
+@dataclass(frozen=True, slots=True)
+class SearchMetrics:
+    """The values of `HISTOGRAMS` and `COUNTERS`."""
+
+    timings: dict[str, Timings] = field(default_factory=lambda: {n: Timings() for n in HISTOGRAMS})
+    counts: Counter[str] = field(default_factory=Counter)

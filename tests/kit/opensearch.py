@@ -1,0 +1,99 @@
+"""A real OpenSearch, as an oracle and as a peer in benchmarks. It needs Java 17, Maven and root."""
+
+import os
+import shutil
+import subprocess
+import time
+import zipfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+from kit.search import send
+
+from phantomdb.base.world import Address
+from phantomdb.client.processes import free_ports
+from phantomdb.node.world import RealWorld
+
+VERSION = "2.19.6"
+ARTIFACT = f"org.opensearch.distribution.integ-test-zip:opensearch:{VERSION}:zip"
+START_S = 240.0
+#: OpenSearch refuses to run as root.
+USER = "nobody"
+_CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "phantomdb"
+
+
+class OpenSearchServer(NamedTuple):
+    """A running server. `search` is its HTTP address, as on a node."""
+
+    search: Address
+    pid: int
+
+
+def has_opensearch() -> bool:
+    """Whether OpenSearch can run here."""
+    return os.geteuid() == 0 and all(map(shutil.which, ("java", "mvn")))
+
+
+def _archive() -> Path:
+    archive = _CACHE / f"opensearch-{VERSION}.zip"
+    if not archive.exists():
+        _CACHE.mkdir(parents=True, exist_ok=True)
+        options = f"-Dartifact={ARTIFACT}", f"-DoutputDirectory={_CACHE}"
+        subprocess.run(
+            ["mvn", "-qB", "dependency:copy", *options], check=True, cwd=_CACHE, timeout=600
+        )
+    return archive
+
+
+@contextmanager
+def opensearch(*java_options: str) -> Iterator[OpenSearchServer]:
+    """Run a fresh single node with a heap of 1 GiB."""
+    # Under /tmp: its user must reach it, and pytest's directories are root's alone.
+    with TemporaryDirectory(prefix="phantomdb-opensearch-") as top:
+        with zipfile.ZipFile(_archive()) as archive:
+            archive.extractall(top)
+        [home] = Path(top).iterdir()
+        subprocess.run(["chmod", "-R", "u+x", home / "bin"], check=True)
+        subprocess.run(["chown", "-R", USER, top], check=True)
+        port, transport = free_ports(2, RealWorld.make().random)
+        settings = {
+            "discovery.type": "single-node",
+            "network.host": "127.0.0.1",
+            "http.port": port,
+            "transport.port": transport,
+            "cluster.routing.allocation.disk.threshold_enabled": "false",
+        }
+        environment = {
+            "PATH": "/usr/bin:/bin",
+            "OPENSEARCH_JAVA_HOME": str(Path(shutil.which("java") or "").resolve().parents[1]),
+            "OPENSEARCH_JAVA_OPTS": " ".join(("-Xms1g", "-Xmx1g", *java_options)),
+            "OPENSEARCH_TMPDIR": top,
+        }
+        command = [
+            home / "bin" / "opensearch",
+            *(f"-E{name}={it}" for name, it in settings.items()),
+        ]
+        log = Path(top) / "output"
+        with log.open("wb") as out:
+            process = subprocess.Popen(
+                command, user=USER, env=environment, cwd=home, stdout=out, stderr=out
+            )
+        try:
+            address, deadline = Address("127.0.0.1", port), time.monotonic() + START_S
+            while not _is_ready(address):
+                assert process.poll() is None, log.read_text()[-2_000:]
+                assert time.monotonic() < deadline, f"OpenSearch is not ready after {START_S} s"
+                time.sleep(0.25)
+            yield OpenSearchServer(address, process.pid)
+        finally:
+            process.kill()
+            process.wait()
+
+
+def _is_ready(address: Address) -> bool:
+    with suppress(OSError):
+        return send(address, "GET", "/_cluster/health?wait_for_status=green")[0] == 200
+    return False

@@ -1,0 +1,37 @@
+"""One node, and one cluster with a loaded index, for all tests of search that harm neither."""
+
+import pytest
+from kit.cluster import running_cluster
+from kit.search import client_of, corpus, load, wait_green
+
+
+@pytest.fixture(scope="session")
+def search_node(tmp_path_factory):
+    with running_cluster(tmp_path_factory.mktemp("search"), nodes=1, serves_search=True) as cluster:
+        yield cluster.nodes[0]
+
+
+@pytest.fixture(scope="session")
+def client(search_node):
+    with client_of(search_node) as opened:
+        yield opened
+
+
+@pytest.fixture(scope="session")
+def any_node(search_cluster):
+    """Give a client that sends each request to the next of three nodes."""
+    with client_of(*search_cluster.nodes) as opened:
+        yield opened
+
+
+@pytest.fixture(scope="session")
+def documents():
+    return corpus(10_000)
+
+
+@pytest.fixture(scope="session")
+def products(search_cluster, any_node, documents):
+    """Give an index of five single-copy shards, so that most answers cross the network."""
+    name = load(any_node, documents, shards=5, replicas=0)
+    wait_green(search_cluster.nodes[0], name)
+    return name

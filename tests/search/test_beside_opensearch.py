@@ -1,0 +1,188 @@
+"""The same requests get the same replies from a real OpenSearch. The guide lists what differs."""
+
+import json
+
+import pytest
+from kit.opensearch import has_opensearch, opensearch
+from kit.search import client_of, corpus, load, send
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(not has_opensearch(), reason="needs Java, Maven and root"),
+]
+#: Members that depend on the server, the time or the number of copies.
+VOLATILE = ("took", "_seq_no", "_shards", "print_format")
+# Equal scores are ordered by id here and by arrival there, so ids are in the order of arrival.
+DOCUMENTS = {f"{int(key):04}": it for key, it in corpus(500).items()}
+
+
+@pytest.fixture(scope="module")
+def servers(search_node):
+    with opensearch("-XX:TieredStopAtLevel=1") as peer:
+        for server in (search_node, peer):
+            with client_of(server) as client:
+                client.indices.refresh(index=load(client, DOCUMENTS, replicas=0, name="same"))
+        yield search_node, peer
+
+
+def differences(ours, theirs, path=""):
+    """Yield where two replies differ. Scores have single precision."""
+    if isinstance(ours, dict) and isinstance(theirs, dict):
+        for key in sorted((ours.keys() | theirs.keys()) - set(VOLATILE)):
+            yield from differences(
+                ours.get(key, "absent"), theirs.get(key, "absent"), f"{path}.{key}"
+            )
+    elif isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
+        for at, pair in enumerate(zip(ours, theirs, strict=True)):
+            yield from differences(*pair, f"{path}[{at}]")
+    else:
+        is_close = isinstance(theirs, float) and ours == pytest.approx(
+            theirs, rel=1e-5 if "score" in path else 1e-9
+        )
+        if type(ours) is not type(theirs) or not (ours == theirs or is_close):
+            yield f"{path}: {json.dumps(ours)[:150]} != {json.dumps(theirs)[:150]}"
+
+
+def compare(servers, method, path, body=None):
+    (status, ours), (wanted, theirs) = (send(it.search, method, path, body) for it in servers)
+    assert status == wanted, (ours, theirs)
+    if "error" not in theirs:
+        assert list(differences(ours, theirs))[:6] == []
+
+
+def aggregation(kind, **options):
+    return {"size": 0, "aggs": {"it": {kind: options}}}
+
+
+def monthly(**options):
+    return aggregation("date_histogram", field="at", **({"calendar_interval": "month"} | options))
+
+
+SOLD = {"term": {"sold": True}}
+QUERIES = [
+    {"match_all": {"boost": 2}},
+    {"term": {"category": "c03"}},
+    {"term": {"tags": "a"}},
+    {"term": {"title": "oldfox"}},
+    {"term": {"stock": 7}},
+    {"terms": {"tags": ["a", "b"]}},
+    {"range": {"price": {"gt": 20, "lte": 30}}},
+    {"range": {"at": {"gt": "2024-03-01", "lte": "2024-03-09", "time_zone": "+09:00"}}},
+    {"range": {"at": {"gte": "01/06/2024||-1w/w", "lt": "01/06/2024||/d", "format": "dd/MM/yyyy"}}},
+    {"exists": {"field": "stock"}},
+    {"ids": {"values": ["0007", "0003"]}},
+    {"prefix": {"user": "u12"}},
+    {"match": {"title": "oldfox Bluecat"}},
+    {"match": {"title": {"query": "redcat redant redowl", "minimum_should_match": "67%"}}},
+    {"match_phrase": {"title": "redfox redcat"}},
+    {"multi_match": {"query": "redelk", "fields": ["title^2", "category"]}},
+    {
+        "bool": {
+            "must": {"match": {"title": "redant"}},
+            "filter": SOLD,
+            "should": {"term": {"category": "c00"}},
+        }
+    },
+    {"bool": {"must_not": SOLD}},
+    {"constant_score": {"filter": SOLD, "boost": 1.5}},
+]
+BODIES = [
+    {
+        "sort": [{"stock": {"order": "desc", "missing": 150}}, "n"],
+        "from": 45,
+        "_source": ["n", "t*"],
+    },
+    {
+        "sort": [{"tags": {"order": "desc"}}, {"at": "asc"}],
+        "search_after": ["e", 0],
+        "version": True,
+    },
+    {"sort": ["sold", "price"], "track_total_hits": 100, "_source": {"excludes": "title"}},
+    {"post_filter": SOLD, **aggregation("terms", field="sold")},
+    aggregation("terms", field="category", size=5),
+    aggregation("terms", field="stock", missing=-1, order={"_key": "asc"}),
+    aggregation("terms", field="at", size=2, format="yyyy-MM-dd"),
+    aggregation("terms", field="tags", exclude=["a"]),
+    *(
+        aggregation(it, field="price")
+        for it in ("avg", "min", "max", "sum", "stats", "extended_stats")
+    ),
+    *(
+        aggregation(it, field="nothing")
+        for it in ("avg", "sum", "stats", "extended_stats", "terms", "percentiles")
+    ),
+    *(aggregation(it, field="at") for it in ("min", "avg", "value_count")),
+    aggregation("cardinality", field="category"),
+    {"query": {"range": {"n": {"lt": 20}}}, **aggregation("percentiles", field="price")},
+    aggregation("histogram", field="price", interval=25, offset=3),
+    aggregation(
+        "histogram",
+        field="stock",
+        interval=50,
+        keyed=True,
+        extended_bounds={"min": -120, "max": 300},
+    ),
+    aggregation("histogram", field="stock", interval=50, hard_bounds={"min": 20, "max": 100}),
+    monthly(),
+    monthly(time_zone="America/New_York", format="yyyy-MM", keyed=True),
+    monthly(calendar_interval="day", time_zone="Europe/Berlin", offset="+6h"),
+    monthly(hard_bounds={"min": "2024-03-15", "max": "2024-06-15"}),
+    monthly(extended_bounds={"min": "2023-11-15", "max": "2025-02-15"}, order={"_count": "desc"}),
+    aggregation("date_histogram", field="at", fixed_interval="10d", time_zone="Europe/Berlin"),
+    aggregation(
+        "range",
+        field="price",
+        ranges=[{"from": 10}, {"to": 10.5}, {"from": 5, "to": 1e10, "key": "k"}],
+    ),
+    aggregation(
+        "date_range", field="at", keyed=True, ranges=[{"to": "2024-06-01"}, {"from": "2024-06-01"}]
+    ),
+    aggregation("filters", filters={"b": SOLD, "a": {"term": {"tags": "a"}}}, other_bucket=True),
+    {"size": 0, "aggs": {"f": {"filter": SOLD, "meta": {"x": 1}, "aggs": monthly()["aggs"]}}},
+    {"query": {"nothing": {}}},
+    {"size": 10_001},
+    {"sort": "title"},
+]
+
+
+@pytest.mark.parametrize("query", QUERIES, ids=lambda it: next(iter(it)))
+def test_a_query_has_equal_hits_and_scores(servers, query):
+    compare(servers, "POST", "/same/_search", {"query": query, "_source": False})
+
+
+@pytest.mark.parametrize("body", BODIES)
+def test_pages_aggregations_and_refusals_are_equal(servers, body):
+    compare(servers, "POST", "/same/_search?typed_keys=true", body)
+
+
+def test_writes_and_dynamic_mappings_are_equal(servers):
+    document = {
+        "a": {"b": [1, 2]},
+        "c": "text",
+        "d": "2024-01-02",
+        "e": 0.1,
+        "f": None,
+        "g": "2024/01/02",
+    }
+    bulk = '{"index":{"_id":"2"}}\n{"e":2}\n{"delete":{"_id":"9"}}\n'
+    bulk += '{"update":{"_id":"2"}}\n{"doc":{"h":true}}\n'
+    for method, path, body in [
+        ("PUT", "/written/_doc/1", document),
+        ("PUT", "/written/_doc/1", document),
+        ("PUT", "/written/_create/1", document),
+        ("PUT", "/written/_doc/3", {"e": "x"}),
+        ("POST", "/written/_update/1", {"doc": {"a": {"z": 1}}}),
+        ("POST", "/written/_bulk", bulk),
+        ("GET", "/written/_doc/1", None),
+        ("GET", "/written/_doc/9", None),
+        ("POST", "/written/_mget", {"ids": ["2", "9"]}),
+        ("GET", "/written/_mapping", None),
+        ("POST", "/written/_refresh", None),
+        ("POST", "/written/_search", {"query": {"term": {"e": 0.1}}, "sort": "e"}),
+        ("GET", "/written/_count", None),
+        ("DELETE", "/written/_doc/1", None),
+        ("DELETE", "/written", None),
+        ("GET", "/written/_search", None),
+    ]:
+        compare(servers, method, path, body)

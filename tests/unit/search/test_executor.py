@@ -1,0 +1,153 @@
+"""Scatter and reduce, with scripted answers in place of the nodes and a clock that jumps."""
+
+from collections import Counter
+
+import pytest
+import trio
+
+from phantomdb.base.errors import NoLeader
+from phantomdb.search.coordinator import Coordinator
+from phantomdb.search.errors import SearchError
+from phantomdb.search.indexes.catalog import Index
+from phantomdb.search.indexes.mapping import Definition
+from phantomdb.search.query.request import Search
+from phantomdb.search.shards.executor import RETRY_S, QueryExecutor
+from phantomdb.search.shards.peers import Disconnected
+from phantomdb.serve.search_metrics import SearchMetrics
+
+FIRST_GROUP = 3
+DEFINITION = Definition.empty({}).with_mappings({"properties": {"n": {"type": "long"}}})
+
+
+class Scripted:
+    """Shard s holds the values `shards[s]` on the nodes `placed[s]`, and answers sorted by them."""
+
+    def __init__(self, shards, placed):
+        self.shards, self.placed = shards, placed
+        self.linked = {node for nodes in placed for node in nodes}
+        self.errors, self.delays_s, self.asked = {}, {}, []
+        self.metrics = SearchMetrics()
+        self.coordinator = Coordinator(QueryExecutor(self, self.metrics), self.metrics, int)
+
+    def holders(self, group):
+        return self.placed[group - FIRST_GROUP]
+
+    def is_reachable(self, node):
+        return node in self.linked
+
+    def has_quorum(self, _group):
+        return True
+
+    def name_of(self, node):
+        return f"n{node}"
+
+    async def call(self, node, _topic, body):
+        self.asked.append(node)
+        await trio.sleep(self.delays_s.get(node, 0.001))
+        if node in self.errors:
+            raise self.errors[node]
+        values, request = sorted(self.shards[body["group"] - FIRST_GROUP]), body["request"]
+        hits = [[str(n), None, [n], 1, 1, "{}"] for n in values][request["skip"] :]
+        states = [terms_state(values, it.get("size")) for it in request["aggs"]]
+        return {
+            "total": len(values),
+            "max_score": None,
+            "hits": hits[: request["size"]],
+            "aggs": states,
+        }
+
+    async def search(self, parameters=None, **body):
+        groups = range(FIRST_GROUP, FIRST_GROUP + len(self.shards))
+        index = Index("logs", 1, 1, groups, DEFINITION, None)
+        search = Search.read({"sort": "n", **body}, parameters or {})
+        return (await self.coordinator.search(search, [index], trio.current_time())).body
+
+
+def terms_state(values, size):
+    ranked = sorted(Counter(values).items(), key=lambda it: (-it[1], it[0]))
+    left_out = [count for _, count in ranked[size:]] if size else []
+    buckets = [[key, count, []] for key, count in ranked[:size]]
+    return {"buckets": buckets, "other": sum(left_out), "cutoff": max(left_out, default=0)}
+
+
+def found(reply):
+    return [int(hit["_id"]) for hit in reply["hits"]["hits"]]
+
+
+class TestQueryExecutor:
+    async def test_registration(self):
+        nodes = Scripted([[1]], [[1]])
+        await nodes.search()
+        nodes.placed, nodes.linked = [[1, 2]], {2}
+        assert found(await nodes.search()) == [1]
+        assert nodes.asked == [1, 2]
+
+    async def test_two_shards(self):
+        reply = await Scripted([[1, 4, 5], [2, 3, 6]], [[1], [2]]).search()
+        assert found(reply) == [1, 2, 3, 4, 5, 6]
+        assert reply["hits"]["total"] == {"value": 6, "relation": "eq"}
+
+    async def test_global_pagination(self):
+        nodes = Scripted([range(0, 900, 3), range(1, 900, 3), range(2, 30, 3)], [[1], [2], [3]])
+        everything = sorted(n for shard in nodes.shards for n in shard)
+        for skip in (0, 25, 300, 605):
+            assert (
+                found(await nodes.search(size=10, **{"from": skip})) == everything[skip : skip + 10]
+            )
+
+    async def test_partial_shard_failure(self):
+        nodes = Scripted([[1], [2]], [[1], [2]])
+        nodes.errors[2] = Disconnected("gone")
+        reply = await nodes.search()
+        assert found(reply) == [1]
+        reason = {"type": "node_disconnected_exception", "reason": "[logs][1]: [n2] gone"}
+        assert reply["_shards"]["failures"] == [
+            {"shard": 1, "index": "logs", "node": "n2", "reason": reason}
+        ]
+        with pytest.raises(SearchError, match=r"missing shards \[\[logs\]\[1\]\]"):
+            await nodes.search({"allow_partial_search_results": "false"})
+
+    async def test_no_data_nodes(self):
+        with pytest.raises(SearchError, match="all shards failed") as raised:
+            await Scripted([[1], [2]], [[], []]).search()
+        assert raised.value.status == 503
+
+    async def test_master_client_failure(self, autojump_clock):
+        nodes = Scripted([[1]], [[1, 2]])
+        nodes.errors = dict.fromkeys((1, 2), NoLeader("no leader"))
+        with pytest.raises(SearchError) as raised:
+            await nodes.search()
+        assert raised.value.status == 503
+        assert nodes.asked[:4] == [1, 2, 1, 2]
+        assert RETRY_S < autojump_clock.current_time() < 2 * RETRY_S
+
+    async def test_has_node(self):
+        nodes = Scripted([[1], [2]], [[1, 3], [2]])
+        nodes.linked = {3}
+        reply = await nodes.search()
+        assert nodes.asked == [3]
+        assert [it["node"] for it in reply["_shards"]["failures"]] == ["n2"]
+
+    async def test_a_slow_replica_is_hedged_and_then_asked_last(self, autojump_clock):
+        nodes = Scripted([[1]], [[1, 2, 3]])
+        nodes.delays_s[1] = 0.5
+        await nodes.search()
+        assert autojump_clock.current_time() < 0.2
+        await nodes.search()
+        assert (nodes.asked, nodes.metrics.counts["hedges"]) == ([1, 2, 2], 1)
+
+    async def test_the_timeout_is_a_deadline(self, autojump_clock):
+        nodes = Scripted([[1], [2]], [[1], [2, 3]])
+        nodes.delays_s = {2: 60, 3: 60}
+        reply = await nodes.search(timeout="200ms")
+        assert (autojump_clock.current_time(), reply["timed_out"], found(reply)) == (0.2, True, [1])
+
+    async def test_a_term_that_no_shard_sends_at_first_still_wins(self):
+        shards = [[*range(start, start + 1_200)] * 3 + [-1] * 2 for start in (0, 2_000, 4_000)]
+        nodes = Scripted(shards, [[1], [2], [3]])
+        reply = await nodes.search(size=0, aggs={"top": {"terms": {"field": "n", "size": 2}}})
+        assert reply["aggregations"]["top"]["buckets"] == [
+            {"key": -1, "doc_count": 6},
+            {"key": 0, "doc_count": 3},
+        ]
+        assert len(nodes.asked) == 6
