@@ -2,6 +2,7 @@
 
 import socket
 import subprocess
+from contextlib import ExitStack
 
 import psycopg
 import pytest
@@ -185,6 +186,23 @@ def test_eviction_learns_of_uses_and_can_stop_writes(wire):
     replies = wire.pipeline("SET hot 1", "INCR hot", "GET hot", "DEL hot")
     wire.call("CONFIGURE", "free")
     assert replies == ["+python SET", "+python INCR", b"12345", 1]
+
+
+def test_concurrent_sets_share_statements_and_a_locked_key_holds_up_only_its_own(bridge, wire, db):
+    assert wire.call("SET", "locked", "0") == "+OK"
+    with ExitStack() as stack:
+        others = [stack.enter_context(Wire(bridge)) for _ in range(20)]
+        assert all(other.call("PING") == "+PONG" for other in others)
+        with db.transaction():
+            db.execute("DELETE FROM kv.keys0 WHERE id = phantom.kv_id('locked')")
+            wire.socket.sendall(frame("SET", "locked", "1"))
+            for number, other in enumerate(others):
+                sets = [(f"own{number}", "early"), ("common", "x"), (f"own{number}", str(number))]
+                other.socket.sendall(b"".join(frame("SET", *it) for it in sets))
+            assert {other.read() for other in others for _ in range(3)} == {"+OK"}
+    assert wire.read() == "+OK"
+    values = wire.call("MGET", "locked", "common", *(f"own{number}" for number in range(20)))
+    assert values == [b"1", b"x", *(b"%d" % number for number in range(20))]
 
 
 # Frames and limits.

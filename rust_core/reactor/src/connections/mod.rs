@@ -320,7 +320,9 @@ impl Connections {
         moved |= self.read(net, now);
         moved |= self.feed_held(net, now);
         laps.end(self.clock.as_deref());
+        self.start_rounds();
         let core_ns = self.drive(net, now, &mut moved)?;
+        self.finish_rounds();
         laps.end(self.clock.as_deref());
         moved |= self.write(net, now);
         self.tell_of_the_end();

@@ -14,10 +14,12 @@
 //! parser    frames and inline commands, and their limits
 //! session   the order of commands and replies, and the limits on buffers
 //! shortcut  the commands that the shortcut recognises, and their statements
+//! combiner  one statement for the SETs of many connections
 //! reply     the encoding of replies
 //! usage     counters, and the last use and frequency of keys
 //! ```
 
+mod combiner;
 mod parser;
 mod reply;
 mod session;
@@ -26,6 +28,7 @@ mod usage;
 
 use std::sync::Arc;
 
+pub use combiner::LaneId;
 use phantom_base::Map;
 pub use phantom_types::functions::cache::key_id;
 pub use session::RespSession;
@@ -80,6 +83,7 @@ pub struct Shared {
     /// Counters and uses of keys, which the control plane reads.
     pub usage: Arc<Usage>,
     texts: shortcut::Texts,
+    combiner: combiner::Combiner,
 }
 
 /// The row of a key that exists and has not expired.
@@ -110,6 +114,8 @@ pub trait Store {
     /// step see one snapshot.
     fn look_up(&mut self, mode: &Mode, id: &[u8], found: &mut dyn FnMut(Option<Entry<'_>>))
     -> bool;
+    /// The shard of a key, if its table exists and the role may read it.
+    fn shard_of(&mut self, mode: &Mode, id: &[u8]) -> Option<u32>;
     /// Draws a random number.
     fn draw(&mut self) -> u64;
 }

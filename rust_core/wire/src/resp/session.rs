@@ -10,11 +10,14 @@ use phantom_base::{Error, sqlstate};
 
 use super::parser::{Broken, Parser};
 use super::shortcut::{Batch, Context, Plain};
-use super::{Command, Mode, Shared, Store, reply};
+use super::{Command, LaneId, Mode, Shared, Store, reply};
+use crate::caller::Rows;
 
 /// The most commands, and about the most bytes, that are parsed ahead or sent to the control plane.
 const BATCH_COMMANDS_MAX: usize = 1 << 10;
 const BATCH_BYTES_MAX: usize = 1 << 20;
+/// A pipeline of this many SETs fills a statement by itself.
+const BULK_COMMANDS: usize = 32;
 /// No command starts while this many bytes of replies are waiting.
 const FLOODED_BYTES: usize = 1 << 20;
 /// The input that is buffered behind the parsed commands.
@@ -31,6 +34,8 @@ enum State {
     /// The control plane owes replies.
     Delegated,
     Running(Batch),
+    /// The batch is part of a round of the combiner, whose outcome is set once it is known.
+    Combined(Batch, Option<Result<(), Error>>),
     /// The connection ends once its output is sent.
     Closing,
     /// The connection ends at once, because the client does not read.
@@ -109,7 +114,8 @@ impl RespSession {
 
     /// Whether a command is unanswered.
     pub fn is_busy(&self) -> bool {
-        matches!(self.state, State::Delegated | State::Running(_)) || !self.queue.is_empty()
+        matches!(self.state, State::Delegated | State::Running(_) | State::Combined(..))
+            || !self.queue.is_empty()
     }
 
     /// Whether the connection ends once its output is sent.
@@ -155,6 +161,13 @@ impl RespSession {
         }
     }
 
+    /// Sets the outcome of the round that the connection's SETs have joined.
+    pub fn end_round(&mut self, outcome: Result<(), Error>) {
+        if let State::Combined(_, known) = &mut self.state {
+            *known = Some(outcome);
+        }
+    }
+
     /// Takes the output.
     pub fn take_out(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.out)
@@ -172,10 +185,11 @@ impl RespSession {
         &mut self,
         shared: &mut Shared,
         store: &mut dyn Store,
+        connection: u64,
         now_ms: u64,
     ) -> Option<Vec<Command>> {
         let mode = std::mem::take(&mut self.mode);
-        let delegated = self.run(&mut Context { mode: &mode, shared, store, now_ms });
+        let delegated = self.run(&mut Context { mode: &mode, shared, store, now_ms, connection });
         self.mode = mode;
         if delegated.is_some() {
             self.state = State::Delegated;
@@ -204,15 +218,45 @@ impl RespSession {
                     context.shared.usage.commands.add(1);
                 }
                 Some(plain) => {
-                    let batch = self.join(Batch::new(plain, command), context);
-                    if !batch.start(context) {
-                        return Some(batch.into_commands());
+                    let shard = context.shard_of_set(&plain, &command);
+                    let shard = shard.filter(|_| self.should_combine(context));
+                    let batch = self.join(Batch::new(plain, command), shard, context);
+                    if let Some(shard) = shard {
+                        self.combine(batch, shard, context);
+                    } else {
+                        return self.start(batch, context);
                     }
-                    self.state = State::Running(batch);
                 }
             }
         }
         None
+    }
+
+    /// Starts a batch's own statement. Returns the commands if it cannot start.
+    fn start(&mut self, batch: Batch, context: &mut Context<'_>) -> Option<Vec<Command>> {
+        if !batch.start(context) {
+            return Some(batch.into_commands());
+        }
+        self.state = State::Running(batch);
+        None
+    }
+
+    /// Whether a SET should join those of other connections. A pipeline then advances one shard at
+    /// a time, so a long one, or one without competition, does better with a statement of its own.
+    fn should_combine(&self, context: &mut Context<'_>) -> bool {
+        let is_set = |command: &&Command| {
+            command[0].len() > 2 && command[0][..3].eq_ignore_ascii_case(b"SET")
+        };
+        let following = self.queue.iter().take(BULK_COMMANDS).take_while(is_set).count();
+        let has_company = context.shared.combiner.note_writer(context.connection, context.now_ms);
+        following == 0 || has_company && following < BULK_COMMANDS
+    }
+
+    fn combine(&mut self, batch: Batch, shard: u32, context: &mut Context<'_>) {
+        let role = context.mode.role.clone().expect("the shortcut is for authenticated clients");
+        let lane = LaneId { role, database: context.mode.database, shard };
+        context.shared.combiner.submit(lane, context.connection, &batch.writes());
+        self.state = State::Combined(batch, None);
     }
 
     /// Fills the queue. Before authentication it takes one command, since the limits may change.
@@ -275,10 +319,12 @@ impl RespSession {
         commands
     }
 
-    /// Adds the following commands to a batch, as far as its statement can answer them.
-    fn join(&mut self, mut batch: Batch, context: &Context<'_>) -> Batch {
+    /// Adds the following commands to a batch, as far as its statement can answer them and they
+    /// stay in `shard`, if that is given.
+    fn join(&mut self, mut batch: Batch, shard: Option<u32>, context: &mut Context<'_>) -> Batch {
         while let Some(next) = self.queue.front()
             && let Some(plain) = plain(next, context).filter(|plain| batch.accepts(plain, next))
+            && (shard.is_none() || shard == context.shard_of_set(&plain, next))
         {
             batch.add(plain, self.pop().expect("it is at the front"));
         }
@@ -287,14 +333,19 @@ impl RespSession {
 
     /// Replies to a batch whose statement has ended. Returns its commands if it failed without effect.
     fn finish_statement(&mut self, context: &mut Context<'_>) -> Option<Vec<Command>> {
-        if !matches!(self.state, State::Running(_)) {
-            return None;
-        }
-        let called = context.store.take_result()?;
-        let State::Running(batch) = std::mem::replace(&mut self.state, State::Ready) else {
+        let (results, is_combined) = match &mut self.state {
+            State::Running(_) => (context.store.take_result()?.results, false),
+            State::Combined(_, outcome) => {
+                (outcome.take()?.map(|()| vec![Rows { count: 1, ..Rows::default() }]), true)
+            }
+            _ => return None,
+        };
+        let (State::Running(batch) | State::Combined(batch, _)) =
+            std::mem::replace(&mut self.state, State::Ready)
+        else {
             unreachable!("it was just matched")
         };
-        match called.results {
+        match results {
             Ok(mut results) => {
                 batch.reply(results.pop().unwrap_or_default(), context, &mut self.out);
             }
@@ -307,6 +358,7 @@ impl RespSession {
             Err(error) if has_timed_out(&error) => {
                 batch.fail(&mut self.out, |_| format!("CLUSTERDOWN {}", error.message));
             }
+            Err(_) if is_combined => return self.start(batch, context),
             Err(_) => return Some(batch.into_commands()),
         }
         None

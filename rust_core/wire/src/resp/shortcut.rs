@@ -10,6 +10,7 @@ use phantom_base::Map;
 use phantom_sql::point::{KEYS_MAX, ROWS_MAX};
 use phantom_types::functions::cache::{integer, key_id};
 
+use super::combiner::Write;
 use super::{Command, Entry, Mode, Shared, Store, Usage, reply};
 use crate::caller::{Parameter, Row, Rows};
 
@@ -17,7 +18,7 @@ use crate::caller::{Parameter, Row, Rows};
 const KEY_BYTES_MAX: usize = 1 << 10;
 const VALUE_BYTES_MAX: usize = 256 << 10;
 /// No further command joins a statement that writes this many bytes.
-const JOINED_BYTES_MAX: usize = 256 << 10;
+pub const JOINED_BYTES_MAX: usize = 256 << 10;
 /// Longer times to live go to the control plane, which checks for overflow: about 35,000 years.
 const TTL_MS_MAX: i64 = 1 << 50;
 
@@ -154,7 +155,7 @@ fn ttl_ms(amount: &[u8], unit_ms: i64) -> Option<i64> {
 
 /// The kinds of statements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Shape {
+pub enum Shape {
     Select,
     Upsert,
     UpsertIfAbsent,
@@ -167,7 +168,7 @@ enum Shape {
 pub struct Texts(Map<(Shape, u8, usize), String>);
 
 impl Texts {
-    fn get(&mut self, shape: Shape, database: u8, keys: usize) -> &str {
+    pub fn get(&mut self, shape: Shape, database: u8, keys: usize) -> &str {
         self.0.entry((shape, database, keys)).or_insert_with(|| text(shape, database, keys))
     }
 }
@@ -211,6 +212,8 @@ pub struct Context<'a> {
     pub shared: &'a mut Shared,
     pub store: &'a mut dyn Store,
     pub now_ms: u64,
+    /// The connection's number.
+    pub connection: u64,
 }
 
 impl Context<'_> {
@@ -223,6 +226,12 @@ impl Context<'_> {
         if matches!(read, Read::Get | Read::Many) {
             self.touch(id);
         }
+    }
+
+    /// The shard of a command that is a SET of one key, without a condition.
+    pub fn shard_of_set(&mut self, plain: &Plain, command: &Command) -> Option<u32> {
+        let is_simple = matches!(plain, Plain::Set { pairs: 1, if_absent: false, .. });
+        is_simple.then(|| self.store.shard_of(self.mode, &key_id(&command[1])))?
     }
 
     /// Answers a read without a statement, if the node can. Otherwise `out` is unchanged.
@@ -321,6 +330,17 @@ impl Batch {
         }
     }
 
+    /// The rows that a batch of SETs writes.
+    pub fn writes(&self) -> Vec<Write<'_>> {
+        let (mut ids, mut writes) = (self.ids.iter(), Vec::with_capacity(self.ids.len()));
+        for (plain, command) in &self.commands {
+            let Plain::Set { value, pairs, ttl_ms, .. } = plain else { continue };
+            let values = command[*value..].iter().step_by(2).take(*pairs);
+            writes.extend(values.zip(&mut ids).map(|(value, id)| (&id[..], &value[..], *ttl_ms)));
+        }
+        writes
+    }
+
     pub fn is_write(&self) -> bool {
         matches!(self.commands[0].0, Plain::Set { .. } | Plain::Add(_) | Plain::Delete)
     }
@@ -333,7 +353,7 @@ impl Batch {
     pub fn start(&self, context: &mut Context<'_>) -> bool {
         let Context { mode, shared, store, .. } = context;
         let role = mode.role.as_deref().expect("the shortcut is for authenticated clients");
-        let mut ids = self.ids.iter().map(|id| Parameter::Binary(id));
+        let ids = self.ids.iter().map(|id| Parameter::Binary(id));
         let mut parameters = Vec::with_capacity(3 * self.ids.len() + 2);
         let (first, amount);
         let (shape, keys) = match &self.commands[0] {
@@ -351,14 +371,9 @@ impl Batch {
             }
             (Plain::Set { if_absent, .. }, _) => {
                 parameters.push(Parameter::Int8(store.draw().cast_signed()));
-                for (plain, command) in &self.commands {
-                    let Plain::Set { value, pairs, ttl_ms, .. } = plain else { continue };
+                for (id, value, ttl_ms) in self.writes() {
                     let ttl = ttl_ms.map_or(Parameter::Null, Parameter::Int8);
-                    for (value, id) in
-                        command[*value..].iter().step_by(2).take(*pairs).zip(&mut ids)
-                    {
-                        parameters.extend([id, Parameter::Binary(value), ttl]);
-                    }
+                    parameters.extend([Parameter::Binary(id), Parameter::Binary(value), ttl]);
                 }
                 (if *if_absent { Shape::UpsertIfAbsent } else { Shape::Upsert }, self.ids.len())
             }

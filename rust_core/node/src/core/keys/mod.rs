@@ -29,6 +29,8 @@ const COLUMNS: [(&str, TypeId); 4] = [
     ("value", TypeId::BYTEA),
     ("expires", TypeId::INT8),
 ];
+/// How long a statement of many connections waits for a lock.
+const LANE_LOCK_TIMEOUT: &str = "100ms";
 /// A larger row is left to the statement, which copies it on a worker.
 const ROW_BYTES_MAX: usize = 256 << 10;
 
@@ -41,9 +43,15 @@ pub struct KeyAccess {
     resolved: Option<(u64, Mode)>,
     /// The table of keys, if it exists and the role may read it.
     table: Option<(Arc<Table>, RowLayout)>,
+    is_lane: bool,
 }
 
 impl KeyAccess {
+    /// The state of a lane of the combiner, whose statements wait only briefly for locks.
+    pub fn of_lane() -> Self {
+        Self { is_lane: true, ..Self::default() }
+    }
+
     /// The internal session. The connection must close it with `NodeCore::close_own_session`.
     pub fn session(&self) -> Option<SessionId> {
         self.session.as_ref().map(|(id, _)| *id)
@@ -166,7 +174,13 @@ impl Store for KeyStore<'_> {
         if let Some((id, _)) = self.access.session.take_if(is_unusable) {
             sessions.close_own(&mut below, id);
         }
-        let open = || (sessions.open_own(role, None), role.to_owned());
+        let open = || {
+            let id = sessions.open_own(role, None);
+            if self.access.is_lane {
+                sessions.limit_lock_waits(id, LANE_LOCK_TIMEOUT);
+            }
+            (id, role.to_owned())
+        };
         let (id, _) = self.access.session.get_or_insert_with(open);
         let write = |caller: &mut Caller| {
             caller.add(text, parameters, false);
@@ -187,6 +201,12 @@ impl Store for KeyStore<'_> {
     ) -> bool {
         self.resolve(mode);
         self.find(id, found).is_some()
+    }
+
+    fn shard_of(&mut self, mode: &Mode, id: &[u8]) -> Option<u32> {
+        self.resolve(mode);
+        let (table, _) = self.access.table.as_ref()?;
+        Some(table.set_of(&codec::key::lookup(&[Datum::Bytes(id.into())])?))
     }
 
     fn draw(&mut self) -> u64 {

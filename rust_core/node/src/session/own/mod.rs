@@ -87,6 +87,13 @@ impl Sessions {
         id
     }
 
+    /// Sets the `lock_timeout` of an internal session.
+    pub fn limit_lock_waits(&mut self, id: SessionId, timeout: &str) {
+        if let Some(session) = self.live.get_mut(&id) {
+            session.pg.limit_lock_waits(timeout);
+        }
+    }
+
     /// Moves a new internal session to another database.
     fn enter_own(&mut self, id: SessionId, database: &str) -> Result<()> {
         let Some(oid) = self.snapshot().database_named(database).map(|it| it.oid) else {

@@ -8,7 +8,7 @@ use phantom_base::{Map, Nanos};
 use phantom_node::core::{KeyAccess, NodeCore};
 use phantom_node::session::SessionId;
 use phantom_wire::pg::Admission;
-use phantom_wire::resp::{Binding, Command, Mode, RespSession, Shared, Usage};
+use phantom_wire::resp::{Binding, Command, LaneId, Mode, RespSession, Shared, Usage};
 
 use super::ending::Ending;
 use super::socket::Socket;
@@ -54,6 +54,8 @@ pub enum RespCommand {
 #[derive(Debug, Default)]
 pub struct Listener {
     shared: Shared,
+    /// The internal sessions of the combiner's lanes.
+    lanes: Map<LaneId, KeyAccess>,
     /// The catalog version at which the bindings were last compared.
     catalog_version: u64,
     /// How often the bindings have changed.
@@ -180,8 +182,13 @@ impl RespClient {
         hands.events.extend(hands.resp.refresh(core).map(Event::Resp));
         let before = self.access.session();
         let mut store = core.key_store(&mut self.access);
-        let commands = self.session.step(&mut hands.resp.shared, &mut store, hands.now / 1_000_000);
-        hands.stirred |= store.has_started();
+        let commands = self.session.step(
+            &mut hands.resp.shared,
+            &mut store,
+            id.number(),
+            hands.now / 1_000_000,
+        );
+        hands.stirred |= store.has_started() || hands.resp.shared.can_start_round();
         if self.access.session() != before {
             (hands.closed, hands.opened) = (before, self.access.session());
         }
@@ -198,6 +205,33 @@ impl Connections {
     /// The counters of the Redis listener, and the uses of keys.
     pub fn resp_usage(&self) -> Arc<Usage> {
         Arc::clone(&self.resp.shared.usage)
+    }
+
+    /// Starts the statements for the SETs that connections have submitted. Call before the core is polled.
+    pub(super) fn start_rounds(&mut self) {
+        let (Some(core), Listener { shared, lanes, .. }) = (&mut self.core, &mut self.resp) else {
+            return;
+        };
+        for lane in shared.busy_lanes() {
+            let access = lanes.entry(lane.clone()).or_insert_with(KeyAccess::of_lane);
+            shared.start_round(&lane, &mut core.key_store(access));
+        }
+    }
+
+    /// Gives connections the outcomes of those statements. Call after the core was polled.
+    pub(super) fn finish_rounds(&mut self) {
+        for lane in self.resp.shared.busy_lanes() {
+            let (Some(core), Some(access)) = (&mut self.core, self.resp.lanes.get_mut(&lane))
+            else {
+                continue;
+            };
+            let ended = self.resp.shared.finish_round(&lane, &mut core.key_store(access));
+            let Some((connections, outcome)) = ended else { continue };
+            for id in connections {
+                self.change_resp(ConnId::of(id), |_, session| session.end_round(outcome.clone()));
+            }
+        }
+        self.stirred |= self.resp.shared.can_start_round();
     }
 
     pub(super) fn obey_resp(&mut self, net: &mut dyn Net, command: RespCommand, now: Nanos) {

@@ -1,0 +1,125 @@
+//! Combines the plain SETs of many connections into one statement for each shard.
+//!
+//! A statement costs many times more than one of its rows. So each shard has a *lane* with one
+//! statement in flight, and the SETs that arrive meanwhile form its next *round*. Of two SETs of a key
+//! in one round only the later is stored, as if it had followed at once.
+//!
+//! A lane waits only briefly for a lock. If a round fails without effect, each of its connections
+//! runs its own statement, so a locked key holds up no other for long.
+
+use std::collections::VecDeque;
+
+use phantom_base::{Error, Map, sqlstate};
+use phantom_sql::point::ROWS_MAX;
+
+use super::shortcut::{JOINED_BYTES_MAX, Shape};
+use super::{Shared, Store};
+use crate::caller::Parameter;
+
+/// SETs of different connections that are this close in time count as concurrent, in milliseconds.
+const CONCURRENT_MS: u64 = 10;
+
+/// The SETs that can share a statement.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LaneId {
+    pub(super) role: String,
+    pub(super) database: u8,
+    pub(super) shard: u32,
+}
+
+/// A key's id, its value, and its time to live in milliseconds.
+pub type Write<'a> = (&'a [u8], &'a [u8], Option<i64>);
+
+#[derive(Debug, Default)]
+struct Round {
+    rows: Map<Vec<u8>, (Vec<u8>, Option<i64>)>,
+    size_bytes: usize,
+    connections: Vec<u64>,
+}
+
+#[derive(Debug, Default)]
+struct Lane {
+    waiting: VecDeque<Round>,
+    /// The connections of the round in flight, and whether its statement could start.
+    running: Option<(Vec<u64>, bool)>,
+}
+
+/// The lanes that have work.
+#[derive(Debug, Default)]
+pub struct Combiner {
+    lanes: Map<LaneId, Lane>,
+    /// The connection that began the latest SET, and the time of that.
+    latest: (u64, u64),
+}
+
+impl Combiner {
+    /// Records a connection's SET. Returns whether another connection has just begun one too.
+    pub fn note_writer(&mut self, connection: u64, now_ms: u64) -> bool {
+        let (other, at_ms) = std::mem::replace(&mut self.latest, (connection, now_ms));
+        other != connection && now_ms <= at_ms + CONCURRENT_MS
+    }
+
+    /// Adds a connection's writes, at most `ROWS_MAX`, to the last round of a lane.
+    pub fn submit(&mut self, lane: LaneId, connection: u64, writes: &[Write<'_>]) {
+        let waiting = &mut self.lanes.entry(lane).or_default().waiting;
+        let has_room = |round: &Round| {
+            round.rows.len() + writes.len() <= ROWS_MAX && round.size_bytes < JOINED_BYTES_MAX
+        };
+        if !waiting.back().is_some_and(has_room) {
+            waiting.push_back(Round::default());
+        }
+        let round = waiting.back_mut().expect("there is one now");
+        for (id, value, ttl_ms) in writes {
+            round.size_bytes += id.len() + value.len();
+            round.rows.insert(id.to_vec(), (value.to_vec(), *ttl_ms));
+        }
+        round.connections.push(connection);
+    }
+}
+
+impl Shared {
+    /// The lanes with a round that waits or is in flight.
+    pub fn busy_lanes(&self) -> Vec<LaneId> {
+        self.combiner.lanes.keys().cloned().collect()
+    }
+
+    /// Whether `start_round` has work in some lane.
+    pub fn can_start_round(&self) -> bool {
+        self.combiner.lanes.values().any(|lane| lane.running.is_none())
+    }
+
+    /// Starts a lane's next round, unless one is in flight. `store` is the lane's own.
+    pub fn start_round(&mut self, id: &LaneId, store: &mut dyn Store) {
+        let lane = self.combiner.lanes.get_mut(id).filter(|lane| lane.running.is_none());
+        let Some(lane) = lane else { return };
+        let round = lane.waiting.pop_front().expect("a lane without work is removed");
+        let mut parameters = Vec::with_capacity(1 + 3 * round.rows.len());
+        parameters.push(Parameter::Int8(store.draw().cast_signed()));
+        for (id, (value, ttl_ms)) in &round.rows {
+            let ttl = ttl_ms.map_or(Parameter::Null, Parameter::Int8);
+            parameters.extend([Parameter::Binary(id), Parameter::Binary(value), ttl]);
+        }
+        let text = self.texts.get(Shape::Upsert, id.database, round.rows.len());
+        lane.running = Some((round.connections, store.start(&id.role, text, &parameters)));
+    }
+
+    /// Ends a lane's round if its statement has. Returns the connections, which must each be given
+    /// the outcome with `RespSession::end_round`.
+    pub fn finish_round(
+        &mut self,
+        id: &LaneId,
+        store: &mut dyn Store,
+    ) -> Option<(Vec<u64>, Result<(), Error>)> {
+        let lane = self.combiner.lanes.get_mut(id)?;
+        let outcome = if lane.running.as_ref()?.1 {
+            store.take_result()?.results.map(drop)
+        } else {
+            Err(Error::new(sqlstate::CONNECTION_FAILURE, "the statement could not start"))
+        };
+        let (connections, _) = lane.running.take()?;
+        if lane.waiting.is_empty() {
+            self.combiner.lanes.remove(id);
+        }
+        Some((connections, outcome))
+    }
+}
