@@ -10,6 +10,7 @@ mod decode;
 mod interval;
 mod interval_parts;
 mod interval_text;
+mod iso;
 mod parse;
 mod parts;
 mod print;

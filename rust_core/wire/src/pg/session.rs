@@ -175,17 +175,6 @@ impl PgSession {
         self.phase = Phase::Ready;
     }
 
-    /// Sets the `lock_timeout` of an internal session.
-    pub fn limit_lock_waits(&mut self, timeout: &str) {
-        let set = self.settings.set_at_startup("lock_timeout", timeout);
-        set.expect("the node gives its own sessions a length of time");
-    }
-
-    /// Moves an internal session to the database with this name and OID.
-    pub fn serve_in(&mut self, name: &str, database: u32) {
-        self.settings.enter_database(name, database);
-    }
-
     /// Resets the settings to those of a new session of `role`.
     pub(super) fn begin_as(&mut self, role: &str) {
         let names = self.settings.format().names.clone();

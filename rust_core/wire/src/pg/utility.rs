@@ -12,6 +12,17 @@ use super::session::PgSession;
 use super::transaction::Block;
 
 impl PgSession {
+    /// Sets the `lock_timeout` of an internal session.
+    pub fn limit_lock_waits(&mut self, timeout: &str) {
+        let set = self.settings.set_at_startup("lock_timeout", timeout);
+        set.expect("the node gives its own sessions a length of time");
+    }
+
+    /// Moves an internal session to the database with this name and OID.
+    pub fn serve_in(&mut self, name: &str, database: u32) {
+        self.settings.enter_database(name, database);
+    }
+
     /// Runs a utility statement, and returns its rows of text.
     pub(super) fn run_utility(&mut self, utility: &Utility) -> Result<Vec<Vec<String>>> {
         match utility {
