@@ -183,7 +183,9 @@ impl Run {
 
     fn work(&mut self) {
         for n in 0..NODES {
-            GROUPS.iter().for_each(|gid| self.control(n, *gid));
+            for gid in GROUPS {
+                self.control(n, gid);
+            }
         }
         if self.is_calm {
             return;
@@ -219,8 +221,8 @@ impl Run {
         let (at, (start, end)) = (engine.snapshot(), records_span(gid));
         for keyspace in [Keyspace::PREPARED, Keyspace::TRANSACTIONS] {
             let span = Span { start: Some(&start), end: Some(&end) };
-            let mut scan = engine.scan(&at, keyspace, span, Direction::Forward).unwrap();
-            while let Some((key, value)) = scan.next().unwrap() {
+            let mut records = engine.scan(&at, keyspace, span, Direction::Forward).unwrap();
+            while let Some((key, value)) = records.next().unwrap() {
                 found.push((key.to_vec(), value.to_vec()));
             }
         }

@@ -152,10 +152,13 @@ fn run(seed: u64) -> [u64; 3] {
         run.chaos.cluster.seen.lines.clear();
     }
     run.heal();
-    let seen = &run.chaos.cluster.seen;
-    seen.judge_superseded();
-    assert!(seen.acknowledged <= seen.committed().len() as u64, "acknowledged entries survive");
-    [seen.acknowledged, run.lists.len() as u64 - 1, run.snapshots]
+    let history = &run.chaos.cluster.seen;
+    history.judge_superseded();
+    assert!(
+        history.acknowledged <= history.committed().len() as u64,
+        "acknowledged entries survive"
+    );
+    [history.acknowledged, run.lists.len() as u64 - 1, run.snapshots]
 }
 
 #[test]

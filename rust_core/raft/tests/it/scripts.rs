@@ -172,8 +172,8 @@ impl Script {
             }
             "overtake" => {
                 let (from, to) = words[1].split_once("->").expect("a->b");
-                let link = (from.parse().expect(line), to.parse().expect(line));
-                self.cluster.deliver(link.0, link.1, self.cluster.links[&link].len() - 1);
+                let ends = (from.parse().expect(line), to.parse().expect(line));
+                self.cluster.deliver(ends.0, ends.1, self.cluster.links[&ends].len() - 1);
             }
             "quiet" => self.cluster.seen.lines.clear(),
             other => panic!("unknown command {other}"),

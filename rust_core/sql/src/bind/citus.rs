@@ -153,11 +153,11 @@ impl Binder<'_> {
         parameters: &[Parameter],
         given: &[Option<&Node>],
     ) -> Result<Vec<Expr>> {
-        let bind = |(value, (_, ty)): (&Option<&Node>, &Parameter)| match value {
+        let bind = |(value, (_, ty)): (Option<&Node>, &Parameter)| match value {
             Some(value) => self.distribution_argument(value, *ty, call.location),
             None => Ok(Expr::null(*ty)),
         };
-        given.iter().zip(parameters).map(bind).collect()
+        given.iter().copied().zip(parameters).map(bind).collect()
     }
 
     fn distribution_argument(&mut self, node: &Node, ty: TypeId, location: i32) -> Result<Expr> {

@@ -339,8 +339,8 @@ impl Gather {
         }
         for range in ranges {
             let input = self.task_input(at, (1, count), Table::clone);
-            let ranged = split.iter().filter_map(|it| input.tables.get(usize::from(*it)).cloned());
-            let storage = self.storage(Some(at), ranged.collect(), range);
+            let tables = split.iter().filter_map(|it| input.tables.get(usize::from(*it)).cloned());
+            let storage = self.storage(Some(at), tables.collect(), range);
             let number = self.add_task(at, self.here, Vec::new(), flows);
             self.run(number, input, storage, flows);
         }
