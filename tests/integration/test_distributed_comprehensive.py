@@ -19,9 +19,10 @@ from kit.plans import (
     planned_and_spanning,
 )
 from kit.purchases import run_purchase
-from kit.rebalancing import wait_moved, wait_no_strays
-from kit.spread import wait_spread
+from kit.rebalancing import run, wait_moved, wait_moving, wait_no_strays
+from kit.spread import distribute, wait_spread
 from kit.steady import settled
+from kit.steady import settled as steady
 from kit.waiting import result
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -123,3 +124,66 @@ class TestDistributedComprehensive:
                 compare()
                 victim.wait_ready()
                 wait_caught_up(cluster, victim)
+
+    def test_data_rebalancing_after_node_addition(self, tmp_path):
+        digest = "SELECT count(*), count(DISTINCT (tenant, id)), sum(length(body) * id + ascii(body)) FROM events"
+        with running_cluster(tmp_path) as cluster, session(cluster.nodes[0]) as db:
+            first = cluster.nodes[0]
+            db.execute("""
+                CREATE TABLE events (tenant int, id int, body text, PRIMARY KEY (tenant, id));
+                SELECT create_distributed_table('events', 'tenant', shard_count => 16);
+                INSERT INTO events SELECT 5000 / id, id, md5(id::text) FROM generate_series(1, 5000) id
+            """)
+            before = db.execute(digest).fetchall()
+            fourth = cluster.add("--labels", "zone=b")
+            moves = wait_moving(first)
+            assert all(it["to"] == "n4" and "mean" in it["reason"] for it in moves)
+            first.pause()
+            first.watch(1)
+            first.resume()
+
+            status = wait_moved(fourth, cluster.nodes)
+            assert (status["job"]["author"], status["job"]["state"]) == ("automatic", "finished")
+            assert [it["copies"] for it in status["nodes"]] == [12] * 4
+            assert status["nodes"][-1]["labels"] == {"zone": "b"}
+            wait_spread(cluster)
+            wait_no_strays(cluster.nodes)
+            for node in cluster.nodes:
+                with session(node) as other:
+                    assert other.execute(digest).fetchall() == before
+
+    def test_concurrent_operations(self, tmp_path):
+        books = Books()
+        with running_cluster(tmp_path) as cluster:
+            first, second, third = cluster.nodes
+            open_bank(cluster)
+
+            def distribute_table(node):
+                with session(node) as db:
+                    steady(partial(db.execute, f"CREATE TABLE IF NOT EXISTS {node.name} (k text)"))
+                    distribute(db, node.name, "k", shards=3)
+
+            with Tellers(cluster, books), ThreadPoolExecutor(4) as threads:
+                joiners = [cluster.add(wait=False) for _ in range(2)]
+                tables = [threads.submit(distribute_table, node) for node in (first, second)]
+                for joiner in joiners:
+                    joiner.wait_ready()
+                wait_moving(first)
+                removals = [
+                    threads.submit(run, asked, "node", "remove", name, "--yes")
+                    for asked, name in ((first, "n2"), (joiners[0], "n3"))
+                ]
+                for task in (*tables, *removals):
+                    task.result()
+                books.wait_for(10, through=[first])
+            assert [second.wait_stopped(), third.wait_stopped()] == [0, 0]
+            staying = [first, *joiners]
+            wait_moved(first, staying)
+            wait_no_strays(staying)
+            audit(staying, books)
+
+            # Each of three drains is safe alone, but one node must remain.
+            with ThreadPoolExecutor(3) as threads:
+                drains = threads.map(lambda it: command(it, "node", "drain", it.name), staying)
+                assert sorted(done.returncode for done in drains) == [0, 0, 3]
+            audit(staying, books)

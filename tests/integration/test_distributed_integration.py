@@ -27,9 +27,19 @@ from kit.plans import (
     strategies,
 )
 from kit.purchases import run_purchase
+from kit.rebalancing import (
+    copies,
+    local_groups,
+    run,
+    wait_moved,
+    wait_moving,
+    wait_no_strays,
+    wait_status,
+)
 from kit.spread import shard_of
 from kit.steady import settled
 
+from phantomdb.client.admin import Admin
 from phantomdb.client.processes import COMMAND, NodeProcess
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -167,3 +177,37 @@ class TestDistributedIntegration:
                 assert strategies(many, sql) == expected
                 answers = (settled(partial(db.execute, sql)).fetchall() for db in (one, many))
                 assert is_same_answer(sql, *answers), sql
+
+    def test_data_rebalancing(self, tmp_path):
+        with running_cluster(tmp_path) as cluster, session(cluster.nodes[0]) as db:
+            first, books = cluster.nodes[0], Books()
+            open_bank(cluster, shards=16)
+            assert run(first, "rebalance", "plan")["moves"] == []
+            run(first, "rebalance", "stop")
+            fourth = cluster.add()
+            wait_status(first, "n4 is up", lambda it: it["nodes"][-1]["condition"] == "up")
+
+            plan = run(first, "rebalance", "plan")
+            shares = [(it["copies"], it["planned_copies"]) for it in plan["nodes"]]
+            assert shares == [(16, 12), (16, 12), (16, 12), (0, 12)]
+            assert "n4 is 100% below the mean" in command(first, "rebalance", "plan").stdout
+            assert run(first, "rebalance", "status")["job"] is None, "a stop holds"
+
+            # The target freezes, so that the job cannot end before it is cancelled.
+            Admin(first.admin).ask("POST", "/v1/rebalance")
+            fourth.pause()
+            wait_moving(first)
+            assert f"of {len(plan['moves'])} moves" in command(first, "rebalance", "status").stdout
+            run(first, "rebalance", "stop")
+            fourth.resume()
+            assert wait_moved(first)["job"]["state"] == "cancelled"
+            wait_no_strays(cluster.nodes)
+            assert copies(db, "accounts").total() == 48
+            assert len(local_groups(fourth)) == 2 + copies(db, "accounts")[fourth.pg.port] < 14
+
+            with Tellers(cluster, books):
+                books.wait_for(1, through=[fourth])
+                job = run(fourth, "rebalance", "start")["job"]
+            assert (job["state"], job["moves_done"]) == ("finished", job["moves_total"])
+            assert set(copies(db, "accounts").values()) == {12}
+            audit(cluster.nodes, books)

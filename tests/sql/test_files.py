@@ -150,7 +150,9 @@ def test_remote_shards_are_read_in_pages_under_a_transactions_own_writes(
     with Frontend.connect(oracle) as wanted, Frontend.connect(empty_node.pg.port) as found:
         for session in (wanted, found):
             session.query("CREATE TABLE paged (k int PRIMARY KEY, v text)")
-            session.query("INSERT INTO paged SELECT k, md5(k::text) FROM generate_series(1, 4000) k")
+            session.query(
+                "INSERT INTO paged SELECT k, md5(k::text) FROM generate_series(1, 4000) k"
+            )
         distribute = "SELECT create_distributed_table('paged', 'k', shard_count => 4)"
         assert not found.query(f"{distribute}; SET phantom.pushdown = off").errors
         for sql in [*script, "DROP TABLE paged"]:
