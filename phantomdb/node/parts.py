@@ -202,16 +202,3 @@ class Parts:
     def _transfer_targets(self, groups: list[int]) -> dict[int, int]:
         preferred = self.shards.transfer_targets(groups)
         return dict.fromkeys(groups, self.switcher.transfer_target()) | preferred
-
-
-def _first_report(software: str, read_port: int, settings: NodeSettings) -> NodeReport:
-    return NodeReport(
-        "starting",
-        software,
-        position=0,
-        has_caught_up=False,
-        lag_bytes=0,
-        lag_ms=0,
-        read_port=read_port,
-        tags=dict(settings.tags),
-    )

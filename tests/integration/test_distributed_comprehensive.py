@@ -126,13 +126,16 @@ class TestDistributedComprehensive:
                 wait_caught_up(cluster, victim)
 
     def test_data_rebalancing_after_node_addition(self, tmp_path):
-        digest = "SELECT count(*), count(DISTINCT (tenant, id)), sum(length(body) * id + ascii(body)) FROM events"
+        digest = """
+            SELECT count(*), count(DISTINCT id), sum(length(body) * id + ascii(body)) FROM events
+        """
         with running_cluster(tmp_path) as cluster, session(cluster.nodes[0]) as db:
             first = cluster.nodes[0]
             db.execute("""
                 CREATE TABLE events (tenant int, id int, body text, PRIMARY KEY (tenant, id));
                 SELECT create_distributed_table('events', 'tenant', shard_count => 16);
-                INSERT INTO events SELECT 5000 / id, id, md5(id::text) FROM generate_series(1, 5000) id
+                INSERT INTO events
+                SELECT 5000 / id, id, md5(id::text) FROM generate_series(1, 5000) id
             """)
             before = db.execute(digest).fetchall()
             fourth = cluster.add("--labels", "zone=b")
