@@ -155,7 +155,7 @@ class TestMasterFailover:
             assert is_whole(new, "copied")
             with client_of(new) as client:
                 assert client.count(index=load(client, corpus(10)))["count"] == 10
-                assert client.cat.master(h="node") == f"{new.name}\n"
+                assert client.cat.cluster_manager(h="node") == f"{new.name}\n"
 
 
 class TestCascadingFailure:
