@@ -10,10 +10,12 @@ __all__ = [
     "NodeCore",
     "Reactor",
     "Resp",
+    "SearchMapping",
     "Security",
     "check_setting",
     "is_password",
     "kv_id",
+    "shard_of_text",
 ]
 
 #: The version of the wheel.

@@ -337,7 +337,8 @@ def _decode_of_relations(
 
 def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateTable:
     schema, name, columns, key, key_name, sequences, indexes, checks = fields[:8]
-    if_not_exists, prefixes, mapping = fields[8:]
+    if_not_exists, *options = fields[8:]
+    prefixes, mapping = options or ((None, None), None)
     read = tuple(Column.read(column) for column in columns)
     table = Table(0, 1, 0, FIRST_SET, schema, name, read, tuple(key), key_name)
     table = replace(table, search_mapping=mapping)

@@ -132,8 +132,8 @@ def test_fields_of_a_newer_node_are_passed_over(table: Table, more: list[object]
 
 def test_a_newer_format_is_not_read() -> None:
     values = cbor2.loads(FLIGHTS.encode())
-    with pytest.raises(AssertionError, match="format 5"):
-        Table.decode(cbor2.dumps([5, *values[1:]]))
+    with pytest.raises(AssertionError, match="format 7"):
+        Table.decode(cbor2.dumps([7, *values[1:]]))
 
 
 @given(U32)

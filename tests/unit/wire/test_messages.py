@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from phantomdb.wire import membership, messages  # noqa: F401 - registers its messages
+from phantomdb.wire import cache, membership, messages, search, snapshots  # noqa: F401 - registers
 from phantomdb.wire.messages import (
     Candidate,
     Form,
@@ -66,6 +66,13 @@ def test_tags_are_the_protocol() -> None:
         "Welcome": 31,
         "NodeListUpdate": 32,
         "Beacon": 33,
+        "SnapshotWanted": 40,
+        "SnapshotChunk": 41,
+        "SnapshotAck": 42,
+        "SnapshotRefused": 43,
+        "CacheRequest": 50,
+        "CacheAnswer": 51,
+        "SearchPart": 60,
     }
 
 
