@@ -171,9 +171,12 @@ def _labels(
 def _join(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[Address | Source, ...]:
     """Read addresses, and dns:NAME:PORT, file:PATH and lan:CLUSTER."""
     try:
-        return tuple(_join_entry(part.strip()) for part in text.split(",")) if text else ()
+        entries = tuple(_join_entry(part.strip()) for part in text.split(",")) if text else ()
     except ValueError as error:
         raise click.BadParameter(str(error)) from error
+    if len(set(entries)) < len(entries):
+        raise click.BadParameter("the list has the same entry twice")
+    return entries
 
 
 def _join_entry(text: str) -> Address | Source:

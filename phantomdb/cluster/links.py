@@ -181,8 +181,6 @@ class Links:
             self._reactor.close(connection)
             return
         refusal = self._refusal(hello, certified)
-        if refusal is None and hello.stream not in STREAMS:
-            refusal = Refusal("WRONG_VERSION", f"there is no stream {hello.stream}")
         if refusal is None and len(hello.link) != NAME_BYTES:
             raise MalformedMessage(f"a link's name has {NAME_BYTES} bytes, not {len(hello.link)}")
         if refusal is not None:
@@ -357,6 +355,8 @@ class Links:
         if low > high:
             spoken = f"{messages.PROTOCOL_MIN} to {messages.PROTOCOL_MAX}"
             return Refusal("WRONG_VERSION", f"this node speaks protocol {spoken}")
+        if hello.stream not in STREAMS:
+            return Refusal("WRONG_VERSION", f"there is no stream {hello.stream}")
         if (nodes := self._membership.nodes).is_removed(hello.node):
             return Refusal("REMOVED", f"{nodes.name_of(hello.node)} was removed from this cluster")
         if hello.node == node.id or hello.node not in nodes.live:

@@ -118,7 +118,7 @@ def empty_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess
         run_command(drained, "node", "drain", drained.name)
         yield drained
         assert local_groups(drained) == {SYSTEM_GROUP, ROWS_GROUP}
-        assert metric(drained, "remote_shard_reads") > 0
+        assert metric(drained, "phantomdb_remote_shard_reads_total") > 0
 
 
 @pytest.mark.parametrize(

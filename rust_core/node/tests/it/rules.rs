@@ -84,7 +84,7 @@ fn a_directory_of_the_release_before_opens_and_is_its_own_no_more() {
     assert_eq!(version(&fs, Some(1)), 1);
     assert_eq!(open(&fs, "data", Some(7)).unwrap().formation(), &formation(7));
     assert_eq!(version(&fs, None), 2);
-    version(&fs, Some(4));
+    version(&fs, Some(5));
     assert!(matches!(open(&fs, "data", Some(7)).err(), Some(Error::Damaged(_))));
 }
 

@@ -232,16 +232,17 @@ fn a_new_node_with_a_wrong_clock_takes_the_others_time_before_it_stamps() {
 fn form(walls_h: &[u64], seed: u64) -> Vec<(Set, Stamps)> {
     let mut random = SeededRandom::new(seed);
     let members = walls_h.len();
-    let begin = |hours: &u64| {
+    let id = |at: usize| NodeId(at as u32 + 1);
+    let begin = |(at, hours): (usize, &u64)| {
         let clock = Set::at(10_000, hours * HOUR_MS);
-        let stamps = restore(None, members as u32, &clock);
+        let mut stamps = Stamps::restore(None, &clock);
+        stamps.peers().set_voters(Voters::of(id(at), (0..members).map(id)));
         (clock, stamps)
     };
-    let mut nodes: Vec<_> = walls_h.iter().map(begin).collect();
+    let mut nodes: Vec<_> = walls_h.iter().enumerate().map(begin).collect();
     for _ in 0..members * 200 {
         let from = random.next_u64() as usize % members;
         let to = (from + 1 + random.next_u64() as usize % (members - 1)) % members;
-        let id = |at: usize| NodeId(at as u32 + 1);
         let (clock, stamps) = &mut nodes[from];
         let report = stamps.report(id(to), clock);
         let (clock, stamps) = &mut nodes[to];

@@ -231,6 +231,8 @@ fn a_client_gets_its_answer_although_its_coordinator_hangs() {
     bank.resume();
     bank.cluster.nodes[GATEWAY].coordinator_waits_until = u64::MAX;
     assert_eq!(bank.answer(&mut client).error, None);
+    // The answer leaves at the last vote. The gateway waits ten seconds more for its coordinator.
+    (0..250).for_each(|_| bank.cluster.calm_step(50 * MS));
     bank.ends_with([90, 110]);
     assert_eq!(marks::count("a_commit_is_left_to_recovery"), 1);
 }
