@@ -27,6 +27,8 @@ HAND_OVER_S = 1.0
 LOOK_AGAIN_S = 0.01
 #: How long peers may take to close their links.
 FINISH_S = 0.5
+#: How long a node that has not joined yet keeps its connections open after a stop request.
+REPLY_S = 0.2
 #: The minimum time allowed for the final sync, even if the grace period is used up.
 CLOSE_S = 1.0
 #: A load balancer counts as present if it has checked this recently.
@@ -89,6 +91,9 @@ class Stopping:
             reactor.drain(self._grace_s)
             if node is not None and links is not None:
                 await _stop_in_order(node, links, self.clients_gone, self.transfer_targets)
+            else:
+                # The reactor may still have to write the reply to the stop request.
+                await trio.sleep(REPLY_S)
             nursery.cancel_scope.cancel()
 
 

@@ -251,7 +251,7 @@ def begin(
     if rules is None:
         kind = "move"
     elif rules.balances:
-        kind = "rebalance"
+        kind = "repair" if Condition.LOST in sources else "rebalance"
     else:
         kind = "drain" if Condition.DRAINING in sources else "repair"
     number = state.job.id + 1 if state.job else 1

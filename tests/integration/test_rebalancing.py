@@ -184,7 +184,7 @@ class TestSeveralNodes:
             assert len(result(db, plan.format("'items', max_shard_moves => 2"))) == 2
 
             db.execute(
-                "SELECT rebalance_table_shards('items', excluded_shard_list => %s)", [[kept]]
+                "SELECT rebalance_table_shards('items', excluded_shard_list => $1)", [[kept]]
             )
             assert copies(db, "items")[fourth.pg.port] == 5
             assert fourth.pg.port not in copies(db, "others")
@@ -196,7 +196,7 @@ class TestSeveralNodes:
             move = f"SELECT citus_move_shard_placement({kept}, {{}}, {{}})"
             assert result(db, move.format(4, 1)) == result(db, move.format(1, 2)) == "22023"
             # A node may remove itself.
-            db.execute("SELECT citus_remove_node(%s, %s)", (first.pg.host, first.pg.port))
+            db.execute("SELECT citus_remove_node($1, $2)", (first.pg.host, first.pg.port))
             assert first.wait_stopped() == 0
             assert is_whole(fourth, "items")
             assert get(fourth, "/v1/rebalance")["paused"]
