@@ -195,8 +195,10 @@ class TestSeveralNodes:
 
             move = f"SELECT citus_move_shard_placement({kept}, {{}}, {{}})"
             assert result(db, move.format(4, 1)) == result(db, move.format(1, 2)) == "22023"
-            # A node may remove itself.
-            db.execute("SELECT citus_remove_node($1, $2)", (first.pg.host, first.pg.port))
+            remove = f"SELECT citus_remove_node('{first.pg.host}', {first.pg.port})"
+            assert result(db, remove) == "55000", "a session cannot remove its own node"
+            with session(fourth) as other:
+                other.execute(remove)
             assert first.wait_stopped() == 0
             assert is_whole(fourth, "items")
             assert get(fourth, "/v1/rebalance")["paused"]

@@ -201,6 +201,12 @@ class ClusterFunctions:
         await membership.learn()
         node, removes = self._node_of(call, "node"), call.function == "citus_remove_node"
         name = membership.nodes.name_of(node)
+        if removes and name == membership.own.name and len(membership.nodes.live) > 1:
+            # A removed node has no quorum, so the statement could never complete.
+            raise Refused(
+                f"cannot remove {name} through a session on {name}",
+                hint="Connect to another node, and call citus_remove_node there.",
+            )
         warnings = await self._operations.drain(name, call.role, removes=removes)
         await self._operations.wait_for_drain(node, removes=removes)
         return Result(remarks=[Remark(WARNING, warning) for warning in warnings])
