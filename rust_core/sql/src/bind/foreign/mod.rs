@@ -204,7 +204,9 @@ mod tests {
         }
         // The lists are PostgreSQL's: they lack unnamed functions, our own and those of Citus.
         let is_other = |name: &str| {
-            ["phantom_", "phantom.", "citus_", "get_shard_id_"].iter().any(|it| name.starts_with(it))
+            ["phantom_", "phantom.", "citus_", "get_shard_id_"]
+                .iter()
+                .any(|it| name.starts_with(it))
         };
         let is_named = |name: &str| !name.is_empty() && !is_other(name);
         let named = catalog::PROCEDURES.iter().filter(|row| is_named(row.name));
