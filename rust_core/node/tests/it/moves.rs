@@ -288,7 +288,7 @@ fn run(seed: u64) -> [u64; 5] {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow"] // Simulates five nodes, at about two seconds a seed.
 fn replicas_that_join_move_and_crash_inside_snapshots_lose_nothing_and_agree() {
     let (seeds, total) = seeds::run_all("moves", 10, run);
     println!("{seeds} seeds: [writes, additions, snapshots, crashes in them, drops] {total:?}");
