@@ -241,7 +241,7 @@ struct Replay {
 
 impl Replay {
     fn new(state: &State, options: &EngineOptions, levels: Vec<Levels>) -> Self {
-        let active = Memtable::new(options.keyspaces.len(), state.flushed_lsn);
+        let active = Memtable::new(&options.keyspaces, options.memtable_bytes, state.flushed_lsn);
         let view = View { active, frozen: Vec::new(), levels: Arc::new(levels) };
         let keyspaces = options.keyspaces.clone();
         let memtable_bytes = options.memtable_bytes;
@@ -284,7 +284,7 @@ impl Replay {
             (saved.batches_end, saved.last_seq) = (end, self.last_seq);
         }
         if self.view.active.bytes() >= self.memtable_bytes {
-            let next = Memtable::new(self.keyspaces.len(), end);
+            let next = Memtable::new(&self.keyspaces, self.memtable_bytes, end);
             self.view.frozen.insert(0, std::mem::replace(&mut self.view.active, next));
         }
     }

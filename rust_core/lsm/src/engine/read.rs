@@ -339,21 +339,21 @@ impl Inner {
         let seq = at.seq().0;
         let target = Target::versioned(logical, ts);
         let target = (target.as_bytes(), key::read_tag(seq));
-        let mut best: Newest = None;
+        let (mut best, hash): (Newest, u64) = (None, key::filter_hash(logical));
         let beaten =
             |best: &Newest, newest: u64| best.as_ref().is_some_and(|(ts, _)| *ts >= newest);
         for memtable in view.memtables() {
             if beaten(&best, memtable.lists[keyspace].newest()) {
                 continue;
             }
-            let found = version_in_memory(memtable, keyspace, target, logical, seq);
+            let found = version_in_memory(memtable, keyspace, target, (logical, hash), seq);
             if let Some((ts, value)) = found
                 && !beaten(&best, ts)
             {
                 best = Some((ts, value));
             }
         }
-        let hash = key::filter_hash(logical);
+
         for table in candidates(&view, keyspace, logical, hash) {
             if beaten(&best, table.properties.newest) {
                 continue;
@@ -429,11 +429,11 @@ fn version_in_memory(
     memtable: &Arc<Memtable>,
     keyspace: usize,
     target: (&[u8], u64),
-    logical: &[u8],
+    (logical, hash): (&[u8], u64),
     seq: u64,
 ) -> Newest {
     let list = &memtable.lists[keyspace];
-    let mut position = list.seek(target.0, target.1);
+    let mut position = list.seek_version(target.0, target.1, hash);
     while let Some(entry) = list.entry(position) {
         let (found, ts) = key::split(entry.key);
         if found != logical {

@@ -208,7 +208,8 @@ impl Inner {
         }
         let mut frozen = vec![view.active.clone()];
         frozen.extend(view.frozen.iter().cloned());
-        let active = Memtable::new(self.options.keyspaces.len(), self.log.end());
+        let active =
+            Memtable::new(&self.options.keyspaces, self.options.memtable_bytes, self.log.end());
         self.view.store(Arc::new(View { active, frozen, levels: view.levels.clone() }));
         drop(changing);
         let _tree = self.tree.lock();

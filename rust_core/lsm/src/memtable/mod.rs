@@ -5,6 +5,7 @@
 //! flush edit is written. Tables must never be ahead of the durable log.
 
 mod arena;
+mod heads;
 mod skiplist;
 
 use std::sync::Arc;
@@ -13,6 +14,8 @@ use phantom_base::sync::Mutex;
 use phantom_base::{Lsn, Map};
 
 pub(crate) use skiplist::{Entry, Position, SkipList};
+
+use crate::KeyspaceOptions;
 
 pub(crate) struct Memtable {
     /// One list per keyspace, in the order of the options.
@@ -34,9 +37,12 @@ pub(crate) struct Saved {
 }
 
 impl Memtable {
-    pub fn new(keyspaces: usize, log_start: Lsn) -> Arc<Self> {
+    pub fn new(keyspaces: &[KeyspaceOptions], size_bytes: usize, log_start: Lsn) -> Arc<Self> {
+        let list = |it: &KeyspaceOptions| {
+            if it.versioned { SkipList::versioned(size_bytes) } else { SkipList::new() }
+        };
         Arc::new(Self {
-            lists: (0..keyspaces).map(|_| SkipList::new()).collect(),
+            lists: keyspaces.iter().map(list).collect(),
             saved: Mutex::new(Saved { log_start, ..Saved::default() }),
         })
     }

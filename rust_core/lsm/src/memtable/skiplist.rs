@@ -22,9 +22,12 @@ use std::sync::atomic::{AtomicPtr, AtomicU64, AtomicUsize, Ordering};
 use phantom_base::sync::Mutex;
 
 use super::arena::Arena;
+use super::heads::Heads;
 use crate::key;
 
 const HEIGHT_MAX: usize = 12;
+/// A point read passes this many newer versions of its key before it searches instead.
+const VERSIONS_PASSED_MAX: usize = 4;
 
 #[repr(C)]
 pub(super) struct Node {
@@ -45,6 +48,8 @@ pub(crate) struct SkipList {
     bytes: AtomicUsize,
     /// The newest timestamp of a versioned keyspace.
     newest: AtomicU64,
+    /// The first node of each logical key, in a versioned keyspace.
+    heads: Option<Heads>,
     writer: Mutex<Writer>,
 }
 
@@ -90,8 +95,14 @@ impl SkipList {
             height: AtomicUsize::new(1),
             bytes: AtomicUsize::new(0),
             newest: AtomicU64::new(0),
+            heads: None,
             writer: Mutex::new(Writer { arena: Arena::default(), random: 0x9E37_79B9, last }),
         }
+    }
+
+    /// A list for a versioned keyspace, in a memtable of this size.
+    pub fn versioned(memtable_bytes: usize) -> Self {
+        Self { heads: Some(Heads::new(memtable_bytes)), ..Self::new() }
     }
 
     /// The total size of the nodes in bytes.
@@ -130,6 +141,7 @@ impl SkipList {
             self.height.store(height, Ordering::Release);
         }
         let node = self.make(&mut writer.arena, key, tag, value, height);
+        let previous = writer.last[0];
         for (level, before) in writer.last.iter_mut().enumerate().take(height) {
             let link = self.link(*before, level);
             // SAFETY: `node` was made with `height` links, and `level` is below it.
@@ -138,6 +150,16 @@ impl SkipList {
             link.store(node, Ordering::Release);
             *before = node;
         }
+        if let Some(heads) = &self.heads {
+            let logical = key::split(key).0;
+            if previous.is_null() || !self.has_key(previous, logical) {
+                heads.set(key::filter_hash(logical), |it| self.has_key(it, logical), node);
+            }
+        }
+    }
+
+    fn has_key(&self, node: *mut Node, logical: &[u8]) -> bool {
+        key::split(self.read(node).key).0 == logical
     }
 
     /// Whether the key belongs directly after the last one inserted, on all levels.
@@ -253,6 +275,23 @@ impl SkipList {
     /// The first entry at or after an internal key.
     pub fn seek(&self, key: &[u8], tag: u64) -> Position {
         Position(self.find_before(key, tag, &mut [null_mut(); HEIGHT_MAX]))
+    }
+
+    /// Like `seek`, but the result is unspecified if it is no version of the same logical key, whose
+    /// `filter_hash` is `hash`.
+    pub fn seek_version(&self, key: &[u8], tag: u64, hash: u64) -> Position {
+        let Some(heads) = &self.heads else { return self.seek(key, tag) };
+        let logical = key::split(key).0;
+        let Some(mut node) = heads.get(hash, |it| self.has_key(it, logical)) else {
+            return if heads.is_full() { self.seek(key, tag) } else { Position(null_mut()) };
+        };
+        for _ in 0..VERSIONS_PASSED_MAX {
+            if node.is_null() || !self.is_before(node, key, tag) {
+                return Position(node);
+            }
+            node = self.link(node, 0).load(Ordering::Acquire);
+        }
+        self.seek(key, tag)
     }
 
     /// The last entry before an internal key.
@@ -385,6 +424,25 @@ mod tests {
                 assert_eq!(found, wanted.get(at).map(|w| (w.0.clone(), w.1)));
                 let before = list.entry(list.seek_before(&key, tag)).map(|e| e.tag);
                 assert_eq!(before, at.checked_sub(1).map(|i| wanted[i].1));
+            }
+        }
+    }
+
+    #[test]
+    fn a_point_read_finds_what_a_search_finds_also_with_a_full_hash_table() {
+        let mut random = SeededRandom::new(4);
+        for memtable_bytes in [1 << 10, 1 << 20] {
+            let list = SkipList::versioned(memtable_bytes);
+            for seq in 1..if cfg!(miri) { 50 } else { 2_000u64 } {
+                let mut draw = || (random.below(200).to_be_bytes(), random.below(20));
+                let ((written, ts), (read, at)) = (draw(), draw());
+                list.insert(key::Target::versioned(&written, ts).as_bytes(), seq << 8 | 1, b"");
+                let (target, tag) = (key::Target::versioned(&read, at), key::read_tag(seq));
+                let found = |position| {
+                    list.entry(position).filter(|it| key::split(it.key).0 == read).map(|it| it.tag)
+                };
+                let quick = list.seek_version(target.as_bytes(), tag, key::filter_hash(&read));
+                assert_eq!(found(quick), found(list.seek(target.as_bytes(), tag)));
             }
         }
     }
