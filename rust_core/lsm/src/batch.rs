@@ -171,11 +171,12 @@ impl<'a> Ops<'a> {
         Self(Reader::new(packed))
     }
 
+    #[inline]
     fn read(&mut self) -> std::result::Result<(u8, Op<'a>), Truncated> {
-        let [kind, flags] = self.0.array()?;
-        let keyspace = Keyspace(self.0.u16()?);
-        let (key_len, value_len) = (self.0.u32()?, self.0.u32()?);
-        let (key, value) = (self.0.take(key_len as usize)?, self.0.take(value_len as usize)?);
+        let [kind, flags, s0, s1, k0, k1, k2, k3, value_len @ ..] = self.0.array::<12>()?;
+        let keyspace = Keyspace(u16::from_le_bytes([s0, s1]));
+        let key = self.0.take(u32::from_le_bytes([k0, k1, k2, k3]) as usize)?;
+        let value = self.0.take(u32::from_le_bytes(value_len) as usize)?;
         let code = if flags == 0 { kind } else { 0 };
         let kind = if kind == OpKind::Delete as u8 { OpKind::Delete } else { OpKind::Put };
         Ok((code, Op { kind, keyspace, key, value }))
@@ -185,6 +186,8 @@ impl<'a> Ops<'a> {
 impl<'a> Iterator for Ops<'a> {
     type Item = Result<Op<'a>>;
 
+    // Every replica walks each batch several times, from several crates.
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.0.is_empty() {
             return None;
@@ -193,13 +196,20 @@ impl<'a> Iterator for Ops<'a> {
         Some(match self.read() {
             Ok((1, op)) => Ok(op),
             Ok((2, op)) if op.value.is_empty() => Ok(op),
-            Ok(_) => Err(Error::Unsupported {
-                what: format!("the operation at byte {at} of a batch is of no known kind"),
-            }),
-            Err(truncated) => Err(Error::InvalidArgument {
-                what: format!("a packed batch is cut short: {truncated}"),
-            }),
+            other => Err(malformed(at, other.err())),
         })
+    }
+}
+
+#[cold]
+fn malformed(at: usize, truncated: Option<Truncated>) -> Error {
+    match truncated {
+        None => Error::Unsupported {
+            what: format!("the operation at byte {at} of a batch is of no known kind"),
+        },
+        Some(truncated) => {
+            Error::InvalidArgument { what: format!("a packed batch is cut short: {truncated}") }
+        }
     }
 }
 

@@ -20,6 +20,8 @@ use crate::key;
 
 /// Bytes that are collected before they are written.
 const WRITE_BYTES: usize = 256 << 10;
+/// The file is synced after this many bytes, because syncs of the log queue behind a large one.
+const SYNC_BYTES: u64 = 1 << 20;
 
 pub(crate) struct TableBuilder {
     out: File,
@@ -115,7 +117,11 @@ impl TableBuilder {
         let len = (self.pending.len() - before) as u32;
         index::encode_entry(&mut self.index, &self.last.0, self.last.1, BlockAt { offset, len });
         if self.pending.len() >= WRITE_BYTES {
+            let before = self.written;
             self.write()?;
+            if before / SYNC_BYTES < self.written / SYNC_BYTES {
+                self.out.sync_data()?;
+            }
         }
         Ok(())
     }
