@@ -46,7 +46,18 @@ def servers(tmp_path_factory, bodies):
     with running_cluster(folder, nodes=1, serves_search=True) as cluster, opensearch() as peer:
         for server in (cluster.nodes[0], peer):
             fill(server, "products", bodies)
+        settle((cluster.nodes[0], peer))
         yield cluster.nodes[0], peer
+
+
+def settle(servers):
+    """Wait up to a minute for the merges and compilations that follow a load."""
+    pids = [server.pid for server in servers]
+    for _ in range(60):
+        before_s = used_s(pids)
+        time.sleep(1)
+        if used_s(pids) - before_s < 0.1:
+            return
 
 
 def ratio(servers, name, body, clients):
@@ -79,6 +90,7 @@ def test_bulk_until_searchable(servers, bodies):
 
 
 def test_write_until_found(servers):
+    settle(servers)
     address, times_s = servers[0].search, []
     for n in range(DOCUMENTS, DOCUMENTS + 300):
         began = time.perf_counter()

@@ -261,8 +261,12 @@ class Cardinality(Metric):
 
 def _estimate(registers: bytearray) -> float:
     """Estimate a cardinality by Ertl's method (arXiv:1702.01284), without its term for 2^64."""
-    total = sum(registers.count(rank) / 2**rank for rank in range(1, _RANK_MAX + 1))
-    empty = registers.count(0) / _REGISTERS
+    empty, total = registers.count(0) / _REGISTERS, 0.0
+    # Each rank is half as frequent as the one before, so the rest shrinks quickly.
+    rest = registers.translate(None, b"\0")
+    for rank in range(1, _RANK_MAX + 1):
+        higher = rest.translate(None, bytes([rank]))
+        total, rest = total + (len(rest) - len(higher)) / 2**rank, higher
     if empty == 1:
         return 0
     sigma, weight, before = empty, 1.0, -1.0

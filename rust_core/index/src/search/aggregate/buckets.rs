@@ -19,6 +19,10 @@ use crate::search::text::{Column, Kind, Plan, RowSet, TextBody, Values, float_of
 const UNKNOWN: u32 = u32::MAX;
 /// The memory of a bucket, without the states of its aggregations.
 const BUCKET_BYTES: usize = 64;
+/// The cache of recent buckets has 2 to the power of this many entries.
+const RECENT_BITS: u32 = 9;
+/// The multiplier of Fibonacci hashing.
+const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The keywords of all segments, numbered as they are met.
 #[derive(Default)]
@@ -203,6 +207,8 @@ pub struct Buckets {
     numbers: Vec<NumberIndex<u32>>,
     /// A faster copy of the first of those, if keys are small.
     dense: Vec<u32>,
+    /// A direct-mapped cache of `numbers`: a key, the parent's bucket, and the bucket.
+    recent: Box<[(u64, u32, u32); 1 << RECENT_BITS]>,
     /// How many documents all blocks so far have had.
     offset: u64,
     found: Values,
@@ -221,6 +227,7 @@ impl Buckets {
             all: Vec::new(),
             numbers: Vec::new(),
             dense: Vec::new(),
+            recent: Box::new([(0, UNKNOWN, UNKNOWN); 1 << RECENT_BITS]),
             offset: 0,
             found: Values::default(),
             docs: Vec::new(),
@@ -266,9 +273,16 @@ impl Collector for Buckets {
         self.chosen.clear();
         for (position, key) in found.positions.iter().zip(&found.values) {
             let parent = block.buckets[*position as usize] as usize;
-            let number = match self.dense.get(*key as usize) {
-                Some(number) if parent == 0 && *number != UNKNOWN => *number,
-                _ => self.bucket(parent, *key, used),
+            let slot =
+                ((key ^ parent as u64).wrapping_mul(SPREAD) >> (u64::BITS - RECENT_BITS)) as usize;
+            let number = match (self.dense.get(*key as usize), self.recent[slot]) {
+                (Some(number), _) if parent == 0 && *number != UNKNOWN => *number,
+                (_, (of, under, number)) if of == *key && under == parent as u32 => number,
+                _ => {
+                    let number = self.bucket(parent, *key, used);
+                    self.recent[slot] = (*key, parent as u32, number);
+                    number
+                }
             };
             let (bucket, overall) =
                 (&mut self.all[number as usize], self.offset + u64::from(*position));
@@ -288,7 +302,7 @@ impl Collector for Buckets {
             .chunks(block.docs.len().max(1))
             .zip(self.chosen.chunks(block.docs.len().max(1)))
         {
-            let block = Block { docs, buckets, ..block };
+            let block = Block { docs, buckets, is_top: false, ..block };
             self.children.iter_mut().try_for_each(|child| child.collect(block, used))?;
         }
         Ok(())

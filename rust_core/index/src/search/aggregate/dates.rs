@@ -29,6 +29,8 @@ pub struct Intervals {
     shift_ms: i64,
     /// The start for each slot that lies within one interval.
     slots: NumberIndex<i64>,
+    /// The same for whole days, if intervals are longer; `None` for a day in which an interval ends.
+    days: NumberIndex<Option<i64>>,
 }
 
 fn zone_of(name: &str) -> Option<TimeZone> {
@@ -71,6 +73,7 @@ impl Intervals {
             fixed_offset_ms,
             shift_ms: agg.offset_ms,
             slots: NumberIndex::default(),
+            days: NumberIndex::default(),
         })
     }
 
@@ -82,9 +85,24 @@ impl Intervals {
             (None, Some(offset)) => {
                 ms.saturating_sub(ms.saturating_add(offset).rem_euclid(self.length_ms))
             }
+            (Some(_), _) => {
+                self.start_of_whole_day(ms).unwrap_or_else(|| self.remembered_start(ms))
+            }
             _ => self.remembered_start(ms),
         };
         start.saturating_add(self.shift_ms)
+    }
+
+    fn start_of_whole_day(&mut self, ms: i64) -> Option<i64> {
+        let day = ms.div_euclid(DAY_MS);
+        if let Some(start) = self.days.get(&day.cast_unsigned()) {
+            return *start;
+        }
+        let first = day.checked_mul(DAY_MS).filter(|_| self.days.len() < SLOTS_MAX)?;
+        let last = first.saturating_add(DAY_MS - 1);
+        let start = self.zoned_start(first).filter(|start| self.zoned_start(last) == Some(*start));
+        self.days.insert(day.cast_unsigned(), start);
+        start
     }
 
     fn remembered_start(&mut self, ms: i64) -> i64 {

@@ -63,13 +63,18 @@ impl<S: State> Collector for Metric<S> {
         }
         let (bucket_of, mut rest) =
             (|at: &u32| block.buckets[*at as usize] as usize, &read.values[..]);
-        for run in read.positions.chunk_by(|left, right| bucket_of(left) == bucket_of(right)) {
-            let bucket = bucket_of(&run[0]);
+        let mut positions = &read.positions[..];
+        while let Some(first) = positions.first() {
+            let bucket = bucket_of(first);
+            let other = || positions.iter().position(|at| bucket_of(at) != bucket);
+            let length = (!block.is_top).then(other).flatten().unwrap_or(positions.len());
+            positions = &positions[length..];
+
             if bucket >= self.states.len() {
                 used.bytes += (bucket + 1 - self.states.len()) * size_of::<S>();
                 self.states.resize(bucket + 1, self.empty.clone());
             }
-            let values = rest.split_off(..run.len()).expect("each position has a value");
+            let values = rest.split_off(..length).expect("each position has a value");
             used.bytes += self.states[bucket].add(self.source.kind, values);
         }
         self.source.read = read;
@@ -142,16 +147,24 @@ impl<const IS_EXTENDED: bool> State for Moments<IS_EXTENDED> {
             (self.min, self.max) = (self.origin, self.origin);
         }
         self.count += values.len() as u32;
-        for value in values.iter().map(|value| float_of(kind, *value)) {
-            self.sum.add(value);
-            (self.min, self.max) = (self.min.min(value), self.max.max(value));
+        // A local copy stays in registers, and a column's values are ordered like the numbers.
+        let (mut state, mut least, mut greatest) = (self.clone(), u64::MAX, u64::MIN);
+        for bits in values {
+            (least, greatest) = (least.min(*bits), greatest.max(*bits));
+            let value = float_of(kind, *bits);
+            state.sum.add(value);
             if IS_EXTENDED {
-                let difference = value - self.origin;
-                self.squares.add(value * value);
-                self.differences.add(difference);
-                self.squared_differences.add(difference * difference);
+                let difference = value - state.origin;
+                state.squares.add(value * value);
+                state.differences.add(difference);
+                state.squared_differences.add(difference * difference);
             }
         }
+        if least <= greatest {
+            state.min = state.min.min(float_of(kind, least));
+            state.max = state.max.max(float_of(kind, greatest));
+        }
+        *self = state;
         0
     }
 

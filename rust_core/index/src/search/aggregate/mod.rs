@@ -55,6 +55,8 @@ struct Block<'a> {
     body: &'a TextBody,
     docs: &'a [u32],
     buckets: &'a [u32],
+    /// Whether all buckets are 0, as at the top level.
+    is_top: bool,
 }
 
 trait Collector: Send {
@@ -160,7 +162,7 @@ impl Aggregations {
     /// Takes a block of matches.
     pub fn collect(&mut self, body: &TextBody, docs: &[u32]) -> Result<()> {
         self.zeros.resize(docs.len(), 0);
-        let block = Block { body, docs, buckets: &self.zeros };
+        let block = Block { body, docs, buckets: &self.zeros, is_top: true };
         self.collectors
             .iter_mut()
             .try_for_each(|collector| collector.collect(block, &mut self.used))

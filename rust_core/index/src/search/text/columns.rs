@@ -8,7 +8,7 @@ use serde_json::Value;
 use tantivy::columnar::{Cardinality, StrColumn};
 use tantivy::{SegmentReader, f64_to_u64, i64_to_u64, u64_to_f64, u64_to_i64};
 
-use super::failed;
+use super::{RowSet, failed};
 use crate::search::bad_request;
 use crate::search::mapping::{Field, FieldType, Scalar};
 
@@ -146,6 +146,29 @@ impl Column {
             }
         }
         docs
+    }
+
+    /// The same as a set. Comparing without branches is several times faster where about half of the values match.
+    pub(super) fn set_in(&self, range: std::ops::RangeInclusive<u64>, row_count: usize) -> RowSet {
+        let width = range.end().checked_sub(*range.start());
+        let is_full = self.values.get_cardinality() == Cardinality::Full;
+        let is_apart =
+            *range.start() > self.values.max_value() || *range.end() < self.values.min_value();
+        let Some(width) = width.filter(|_| is_full && !is_apart) else {
+            let mut set = RowSet::new(row_count);
+            set.insert_all(self.docs_in(range));
+            return set;
+        };
+        let (low, mut buffer) = (*range.start(), [0; 1_024]);
+        let mut words = Vec::with_capacity(row_count.div_ceil(64));
+        for first in (0..row_count).step_by(buffer.len()) {
+            let values = &mut buffer[..(row_count - first).min(1_024)];
+            self.values.values.get_range(first as u64, values);
+            let add =
+                |word: u64, value: &u64| word << 1 | u64::from(value.wrapping_sub(low) <= width);
+            words.extend(values.chunks(64).map(|values| values.iter().rev().fold(0, add)));
+        }
+        RowSet::of_words(words)
     }
 
     fn keywords(&self) -> &Keywords {

@@ -14,6 +14,7 @@ mod analyzers;
 mod columns;
 mod directory;
 mod query;
+mod sets;
 
 use std::sync::OnceLock;
 
@@ -33,7 +34,8 @@ use tantivy::{
 
 pub use self::columns::{Column, Kind, Values, float_of};
 use self::directory::InMemory;
-pub use self::query::{Plan, RowSet, key_of};
+pub use self::query::{Plan, key_of};
+pub use self::sets::RowSet;
 use super::bad_request;
 use super::mapping::{FieldType, Mapping, Scalar};
 use crate::derived::Format;

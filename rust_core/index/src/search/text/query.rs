@@ -17,7 +17,7 @@ use tantivy::query::{
 use tantivy::schema::IndexRecordOption;
 use tantivy::{BitSet, COLLECT_BLOCK_BUFFER_LEN, DocSet, SegmentReader, TERMINATED, Term};
 
-use super::{PRESENT, TextBody, analyzers, failed, field_of};
+use super::{PRESENT, RowSet, TextBody, analyzers, failed, field_of};
 use crate::derived::{Part, Segment};
 use crate::search::bad_request;
 use crate::search::mapping::{Analyzer, Field, FieldType, Mapping, Scalar};
@@ -310,6 +310,58 @@ impl Node {
             Self::Boost(node, boost) => Box::new(BoostQuery::new(node.bind(segment)?, *boost)),
         })
     }
+
+    /// Whether every match must lie in a range of a column, so that the whole column is read anyway.
+    fn scans_a_column(&self) -> bool {
+        match self {
+            Self::Column(_, ranges) => ranges.len() == 1,
+            Self::Constant(node, _) | Self::Boost(node, _) => node.scans_a_column(),
+            Self::Bool(clauses, 0) => {
+                clauses.iter().any(|(occur, node)| *occur == Occur::Must && node.scans_a_column())
+            }
+            _ => false,
+        }
+    }
+
+    fn scorer(&self, segment: &Segment<TextBody>, scores: bool) -> Result<Box<dyn Scorer>> {
+        let body = segment.body();
+        let scoring = if scores {
+            EnableScoring::enabled_from_searcher(&body.searcher)
+        } else {
+            EnableScoring::disabled_from_searcher(&body.searcher)
+        };
+        let weight = self.bind(segment)?.weight(scoring).map_err(failed)?;
+        weight.scorer(body.reader(), 1.0).map_err(failed)
+    }
+
+    fn set(&self, segment: &Segment<TextBody>) -> Result<RowSet> {
+        let row_count = segment.row_count();
+        match self {
+            Self::Constant(node, _) | Self::Boost(node, _) => node.set(segment),
+            Self::Column(field, ranges) if ranges.len() == 1 => {
+                Ok(match segment.body().column(*field)? {
+                    Some(column) => column.set_in(ranges[0].clone(), row_count),
+                    None => RowSet::new(row_count),
+                })
+            }
+            // Beside a required clause, and without a minimum, optional clauses affect only scores.
+            Self::Bool(clauses, _) if self.scans_a_column() => {
+                let mut set = RowSet::of_words(vec![u64::MAX; row_count.div_ceil(64)]);
+                for (occur, node) in clauses.iter().filter(|(occur, _)| *occur != Occur::Should) {
+                    set.intersect(&node.set(segment)?, *occur == Occur::MustNot);
+                }
+                Ok(set)
+            }
+            _ => {
+                let (mut set, mut docs) = (RowSet::new(row_count), Vec::new());
+                let mut matches = Matches::Scorer(self.scorer(segment, false)?, false);
+                while matches.next_block(&mut docs, &mut Vec::new()) {
+                    set.insert_all(docs.iter().copied());
+                }
+                Ok(set)
+            }
+        }
+    }
 }
 
 impl Plan {
@@ -325,61 +377,49 @@ impl Plan {
 
     /// The matching documents of a segment, live or not.
     pub fn matches(&self, segment: &Segment<TextBody>, scores: bool) -> Result<Matches> {
-        let body = segment.body();
-        let scoring = if scores {
-            EnableScoring::enabled_from_searcher(&body.searcher)
-        } else {
-            EnableScoring::disabled_from_searcher(&body.searcher)
-        };
-        let weight = self.0.bind(segment)?.weight(scoring).map_err(failed)?;
-        Ok(Matches { scorer: weight.scorer(body.reader(), 1.0).map_err(failed)?, scores })
+        if !scores && self.0.scans_a_column() {
+            return Ok(Matches::Set(self.0.set(segment)?, 0));
+        }
+        Ok(Matches::Scorer(self.0.scorer(segment, scores)?, scores))
     }
 
     /// The same, as a set.
     pub fn set(&self, segment: &Segment<TextBody>) -> Result<RowSet> {
-        let mut set = BitSet::with_max_value(segment.row_count() as u32);
-        let (mut matches, mut docs) = (self.matches(segment, false)?, Vec::new());
-        while matches.next_block(&mut docs, &mut Vec::new()) {
-            for doc in &docs {
-                set.insert(*doc);
-            }
-        }
-        Ok(RowSet(set))
-    }
-}
-
-/// Some documents of a segment.
-pub struct RowSet(BitSet);
-
-impl RowSet {
-    #[inline]
-    pub fn contains(&self, doc: u32) -> bool {
-        self.0.contains(doc)
+        self.0.set(segment)
     }
 }
 
 /// The matches of a query in one segment, in order.
-pub struct Matches {
-    scorer: Box<dyn Scorer>,
-    scores: bool,
+pub enum Matches {
+    /// With whether scores are wanted.
+    Scorer(Box<dyn Scorer>, bool),
+    /// With the position to read from.
+    Set(RowSet, usize),
 }
 
 impl Matches {
-    /// A block has at most this many documents.
+    /// A block has about this many documents.
     const BLOCK: usize = 2_048;
 
     /// Replaces `docs` with the next matches, and `scores` with their scores if those were asked for. False at the end.
     pub fn next_block(&mut self, docs: &mut Vec<u32>, scores: &mut Vec<f32>) -> bool {
         docs.clear();
         scores.clear();
+        let (scorer, has_scores) = match self {
+            Self::Scorer(scorer, has_scores) => (scorer, *has_scores),
+            Self::Set(set, next) => {
+                *next = set.read(*next, Self::BLOCK, docs);
+                return !docs.is_empty();
+            }
+        };
         let mut buffer = [0; COLLECT_BLOCK_BUFFER_LEN];
-        while docs.len() < Self::BLOCK && self.scorer.doc() != TERMINATED {
-            if self.scores {
-                docs.push(self.scorer.doc());
-                scores.push(self.scorer.score());
-                self.scorer.advance();
+        while docs.len() < Self::BLOCK && scorer.doc() != TERMINATED {
+            if has_scores {
+                docs.push(scorer.doc());
+                scores.push(scorer.score());
+                scorer.advance();
             } else {
-                let count = self.scorer.fill_buffer(&mut buffer);
+                let count = scorer.fill_buffer(&mut buffer);
                 docs.extend_from_slice(&buffer[..count]);
             }
         }
