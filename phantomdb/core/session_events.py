@@ -39,7 +39,14 @@ class CallWanted:
     arguments: Mapping[str, str]
 
 
-SessionEvent = PlanWanted | SchemaWanted | CallWanted
+@dataclass(frozen=True, slots=True)
+class PrefixesChanged:
+    """The commit of a change of a table with key prefixes. It is answered like a call."""
+
+    event: int
+
+
+SessionEvent = PlanWanted | SchemaWanted | CallWanted | PrefixesChanged
 
 
 def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
@@ -49,6 +56,8 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
             return PlanWanted(event, body)
         case "schema":
             return SchemaWanted(event, body)
+        case "prefixes":
+            return PrefixesChanged(event)
         case "call":
             function, role, database, arguments = cbor2.loads(body)
             return CallWanted(event, function, role, database, dict(arguments))

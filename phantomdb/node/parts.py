@@ -34,8 +34,10 @@ from phantomdb.node.sharding import ShardServices
 from phantomdb.node.stopping import Stopping
 from phantomdb.search.node import NodeSearch
 from phantomdb.session.decisions import Decisions
+from phantomdb.session.prefixes import PrefixBarrier
 from phantomdb.transactions.service import TransactionService
 from phantomdb.wire.cache import CACHE
+from phantomdb.wire.catalog import CATALOG_BARRIERS
 from phantomdb.wire.messages import NodeReport
 from phantomdb.wire.search import SEARCH
 
@@ -150,10 +152,12 @@ class Parts:
         functions = ClusterFunctions(self.shards.operations, self._publish)
         self.search.start(nursery)
         control.on_search_message = self.search.on_message
+        prefixes = PrefixBarrier(self.node, nursery, partial(self.links.reading, CATALOG_BARRIERS))
+        control.on_catalog_message = prefixes.on_message
         events = Events(
             listeners,
             self.links,
-            Decisions(self.node, nursery, self.shards.groups.place, functions.answer),
+            Decisions(self.node, nursery, self.shards.groups.place, functions.answer, prefixes),
             self._elections,
             control,
             snapshots=self._snapshots,

@@ -16,10 +16,11 @@ from phantomdb.catalog import changes
 from phantomdb.catalog.distribution.tables import Distribute, ShardRequest
 from phantomdb.core import Node
 from phantomdb.core.events import SessionWants
-from phantomdb.core.session_events import CallWanted, PlanWanted, SchemaWanted
+from phantomdb.core.session_events import CallWanted, PlanWanted, PrefixesChanged, SchemaWanted
 from phantomdb.planning import messages, route
 from phantomdb.planning.plan import Query
 from phantomdb.session.numbers import ObjectNumbers
+from phantomdb.session.prefixes import PrefixBarrier
 
 logger = logging.getLogger(__name__)
 
@@ -46,9 +47,11 @@ class Decisions:
         nursery: trio.Nursery,
         place: Callable[[ShardRequest], Awaitable[tuple[int, int]]],
         call: Callable[[int, CallWanted], Awaitable[None]],
+        prefixes: PrefixBarrier,
     ) -> None:
         """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions."""
         self._call = call
+        self._prefixes = prefixes
         self._node = node
         self._place = place
         self._nursery = nursery
@@ -63,6 +66,8 @@ class Decisions:
                 self._nursery.start_soon(self._change, event.session, number, change)
             case CallWanted() as call:
                 self._nursery.start_soon(self._call, event.session, call)
+            case PrefixesChanged(number):
+                self._nursery.start_soon(self._prefixes.answer, event.session, number)
 
     def _plan(self, session: int, event: int, encoded: bytes) -> None:
         query = Query.decode(encoded)

@@ -1,9 +1,10 @@
 """What one node's clients do reaches those of the others."""
 
-from contextlib import ExitStack
+import threading
+from contextlib import ExitStack, nullcontext
 
 import pytest
-from kit.cluster import wait_until
+from kit.cluster import leader_of, session, wait_until
 from kit.resp import Raw
 
 pytestmark = pytest.mark.slow
@@ -63,3 +64,28 @@ def test_a_write_through_another_node_fails_a_watch(raws):
         assert watcher("WATCH", "watched") == "+OK"
         writer(*write)
         assert watcher.pipeline([["MULTI"], ["SET", "watched", 2], ["EXEC"]])[-1] == "*-1"
+
+
+def test_a_new_prefix_holds_on_all_nodes_once_it_is_committed(cache_cluster, raws):
+    leader = leader_of(cache_cluster, 2)
+    slow, raw = next(it for it in zip(cache_cluster.nodes, raws, strict=True) if it[0] != leader)
+    assert raw("PING") == "+PONG"
+
+    def wake(has_woken):
+        has_woken.set()
+        slow.resume()
+
+    with session(leader) as db:
+        db.execute("CREATE TABLE fresh (id int PRIMARY KEY, n int)")
+        for n in range(4):
+            slow.pause()
+            has_woken = threading.Event()
+            waking = threading.Timer(0.2, wake, [has_woken])
+            waking.start()
+            with db.transaction() if n % 2 else nullcontext():
+                db.execute(f"ALTER TABLE fresh SET (phantom.key_prefix = 'fresh{n}:')")
+            assert has_woken.is_set()
+            assert raw("SET", f"fresh{n}:{n}", '{"n": 1}') == "+OK"
+            waking.join()
+        assert db.execute("SELECT count(*) FROM fresh").fetchone() == (4,)
+        db.execute("DROP TABLE fresh")

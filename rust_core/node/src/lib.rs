@@ -38,6 +38,7 @@
 /// 65536 fragments of distributed plans
 /// 131072 descriptors of tables with key prefixes; the `phantom` functions; control messages of the cache
 /// 262144 descriptors of tables with a search mapping; control messages of search
+/// 16777216 control messages that make a node apply the newest catalog
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -54,6 +55,7 @@ pub const FEATURES: u64 = 1
     | LSNS
     | TABLE_LOCKS
     | FRAGMENTS
+    | CATALOG_BARRIERS
     | SHARDS
     | CACHE
     | SEARCH
@@ -89,6 +91,8 @@ const TABLE_LOCKS: u64 = 8192;
 const SHARDS: u64 = 16_384;
 /// Feature bit: a node runs fragments for other gateways.
 const FRAGMENTS: u64 = 65_536;
+/// Feature bit: control messages that make a node apply the newest catalog.
+const CATALOG_BARRIERS: u64 = 16_777_216;
 /// Feature bit: key prefixes of tables, and the cache of the Redis protocol.
 const CACHE: u64 = 131_072;
 /// Feature bit: search indexes.

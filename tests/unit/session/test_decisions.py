@@ -29,7 +29,7 @@ class Fixture:
         self.reactor = self.core.reactor()
         nursery.start_soon(self.reactor.run)
         node = self.core.node(self.reactor)
-        self.decisions = Decisions(node, nursery, AsyncMock(), AsyncMock())
+        self.decisions = Decisions(node, nursery, AsyncMock(), AsyncMock(), AsyncMock())
 
     def want(self, wanted: Any) -> None:
         """Let a session want something."""

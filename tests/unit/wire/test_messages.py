@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from phantomdb.wire import cache, membership, messages, search, snapshots  # noqa: F401 - registers
+from phantomdb.wire import cache, catalog, membership, messages, search, snapshots  # noqa: F401 - registers
 from phantomdb.wire.messages import (
     Candidate,
     Form,
@@ -72,6 +72,8 @@ def test_tags_are_the_protocol() -> None:
         "SnapshotRefused": 43,
         "CacheRequest": 50,
         "CacheAnswer": 51,
+        "CatalogWanted": 52,
+        "CatalogApplied": 53,
         "SearchPart": 60,
     }
 

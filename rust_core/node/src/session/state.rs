@@ -53,6 +53,8 @@ pub struct Session {
     pub idle_until: Option<Nanos>,
     /// The id of the event that awaits the control plane's answer.
     pub asked: Option<u64>,
+    /// Whether it has changed a table with key prefixes, which all nodes must apply before the commit is reported.
+    pub has_changed_prefixes: bool,
     pub closing: bool,
     /// Whether the connection holds input that did not fit the session's buffer.
     pub leaves_input: bool,
@@ -197,6 +199,7 @@ impl Session {
             again: None,
             event: None,
             almighty: None,
+            has_changed_prefixes: false,
             entering: None,
             idle_until: None,
             asked: None,

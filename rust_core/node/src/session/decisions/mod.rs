@@ -34,7 +34,7 @@ const HERE: GroupId = GroupId(0);
 pub struct SessionEvent {
     /// The event's id, which the answer repeats.
     pub id: u64,
-    /// `plan`, `schema` or `call`.
+    /// `plan`, `schema`, `call` or `prefixes`.
     pub kind: &'static str,
     /// The request, as CBOR.
     pub body: Vec<u8>,

@@ -8,7 +8,8 @@
 //! - The descriptors are written under locks, on the condition that the objects are unchanged. Otherwise the
 //!   statement starts again.
 //! - The client learns of the commit only after this node has applied the new catalog. Other nodes catch up
-//!   when they meet a name that they do not know.
+//!   when they meet a name that they do not know. For a table with key prefixes, the control plane first waits
+//!   for them too.
 
 use minicbor::Encoder;
 use phantom_base::sync::Arc;
@@ -184,6 +185,7 @@ impl Sessions {
             return self.fail_running(below, id, refused.told());
         }
         change.notices = notices;
+        session.has_changed_prefixes |= has_prefixes(&change.catalog, &objects);
         change.rules = new_rules(&change.catalog, &objects);
         change.shard_puts = shard_puts(&change.catalog, &objects);
         let has_shards = !change.shard_puts.is_empty();
@@ -277,6 +279,31 @@ impl Sessions {
         self.wait_for_catalog(id, Awaited::Commit);
     }
 
+    /// Reports a commit that this node has applied, unless the other nodes must apply it first.
+    pub(in crate::session) fn on_commit_applied(&mut self, below: &mut Below<'_>, id: SessionId) {
+        let Some(session) = self.live.get_mut(&id) else { return };
+        if std::mem::take(&mut session.has_changed_prefixes) {
+            self.ask(id, "prefixes", Vec::new());
+        } else {
+            self.tell_of_commit(below, id);
+        }
+    }
+
+    /// Reports that commit, with warnings about nodes that have not confirmed it. Returns false if the session
+    /// waits for no such answer.
+    pub(in crate::session) fn on_prefixes_applied(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        warnings: &[Error],
+    ) -> bool {
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        let change = running.and_then(|running| running.change.as_mut());
+        let Some(change) = change.filter(|change| change.is_committed) else { return false };
+        change.notices.extend_from_slice(warnings);
+        self.tell_of_commit(below, id)
+    }
+
     /// Completes a session's schema change if it has committed. Returns whether it had.
     pub(in crate::session) fn tell_of_commit(
         &mut self,
@@ -288,6 +315,7 @@ impl Sessions {
         let Some(change) = change.filter(|change| change.is_committed) else { return false };
         change.is_committed = false;
         let end = change.end();
+        self.live.get_mut(&id).expect("looked up above").asked = None;
         self.keeps_tables(id);
         self.end_running(below, id, end);
         true
@@ -321,6 +349,15 @@ fn needs(objects: &OwnObjects) -> u64 {
         _ => 0,
     };
     objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))
+}
+
+/// Whether one of the objects is or was a table with key prefixes.
+fn has_prefixes(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
+    objects.iter().any(|(oid, object)| {
+        let (old, new) = (catalog.table_by_oid(*oid), object.as_ref().and_then(Object::table));
+        old.is_some_and(|it| !it.prefixes.is_empty())
+            || new.is_some_and(|it| !it.prefixes.is_empty())
+    })
 }
 
 /// The new indexes and foreign keys that must be enforced on existing rows, by table OID.

@@ -365,7 +365,11 @@ impl Sessions {
                 self.follow(below, id, route);
             }
             Answer::Change(tables, notices) => self.write_change(below, id, tables, notices),
-            Answer::Called(rows, notices) => self.on_call_answered(below, id, &rows, &notices),
+            Answer::Called(rows, notices) => {
+                if !self.on_prefixes_applied(below, id, &notices) {
+                    self.on_call_answered(below, id, &rows, &notices);
+                }
+            }
             Answer::Failed(error) => self.fail_running(below, id, error),
         }
         Ok(())
