@@ -29,6 +29,8 @@ PLACEMENTS = 22
 REBALANCING = 23
 #: The list of nodes, in one row.
 NODE_LIST = 30
+#: The last report of each link to another cluster, by database and name.
+LINK_REPORTS = 35
 
 #: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
 SHARD_ID_FACTOR = 1_000

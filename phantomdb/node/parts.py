@@ -20,6 +20,7 @@ from phantomdb.cluster.links import Links, Where
 from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.cluster.rebalancing.functions import ClusterFunctions
+from phantomdb.cluster.rebalancing.primary import PrimaryRegion
 from phantomdb.cluster.rebalancing.survey import Survey
 from phantomdb.cluster.reports import Reports
 from phantomdb.consensus.elections import ElectionController
@@ -107,6 +108,7 @@ class Parts:
             node, self.membership, self._reports, roster, self.configured, links=self.links
         )
         self.shards = ShardServices(survey, roster, self._publish)
+        self._primary_region = PrimaryRegion(survey, self.switcher)
         stopping.transfer_targets = self._transfer_targets
         self._elections = ElectionController(
             world,
@@ -193,6 +195,7 @@ class Parts:
         await self.shards.start(nursery, house)
         nursery.start_soon(house.keep, reading, self.configured.follow)
         nursery.start_soon(house.keep, "switch over", self.switcher.look)
+        nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
         if self._cache is not None:
             await nursery.start(self._cache.run)

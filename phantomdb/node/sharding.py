@@ -5,6 +5,7 @@ not cover everything: rows that arrive in a snapshot, or a learner that catches 
 """
 
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 
 import trio
 
@@ -160,7 +161,11 @@ class ShardServices:
 
     def _candidates(self) -> list[Candidate]:
         most = self._survey.configured.known.lag_bytes_max
-        return [as_leader(member, most) for member in self._roster.members()]
+        preferred = self._survey.preferred_nodes()
+        return [
+            replace(as_leader(member, most), is_preferred=member.node in preferred)
+            for member in self._roster.members()
+        ]
 
 
 async def _repeat(

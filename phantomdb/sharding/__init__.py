@@ -5,6 +5,7 @@ groups one step at a time until they match. No step is recorded, so a crash need
 
 ```text
 placement   a group's wanted placement, and the state of a node; pure
+policy      what the cluster must survive, and where its leaders belong; pure
 colocation  chooses the groups of a new table; pure
 planner     chooses founders and moves; pure
 safety      refuses drains and removals that would lose data or a quorum; pure

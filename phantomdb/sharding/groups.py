@@ -110,7 +110,8 @@ class ShardGroups:
                 message = "phantom.shard_copies needs a newer release on some member"
                 raise Refused(message, hint="Upgrade and start all nodes first.")
             return [Placement.founded(it, self._node.founders, groups.start) for it in groups]
-        placed = planner.found(groups, copies, hosts, list(self._store.placements.values()))
+        existing, policy = list(self._store.placements.values()), self._store.state.policy
+        placed = planner.found(groups, copies, hosts, existing, policy)
         if not placed:
             raise Refused("no node can take new shards", hint="See `phantomdb node list`.")
         return placed

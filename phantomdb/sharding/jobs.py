@@ -13,6 +13,7 @@ from enum import StrEnum
 from phantomdb.catalog.keys import ROWS_GROUP
 from phantomdb.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.sharding.planner import Move, Rules, apply, plan
+from phantomdb.sharding.policy import DEFAULT_POLICY, Policy
 from phantomdb.sharding.steps import Actual
 
 #: How many copies a node receives at once.
@@ -96,6 +97,7 @@ class Rebalancing:
     balanced: frozenset[int] | None = None
     #: The nodes whose drains are under way, each with whether it is then removed.
     leaving: Mapping[int, bool] = field(default_factory=dict)
+    policy: Policy = DEFAULT_POLICY
 
     @property
     def running(self) -> Job | None:
@@ -116,6 +118,7 @@ class ClusterState:
     sizes: Mapping[int, int]
     #: The unavailable nodes that may only be restarting. A running job waits for them.
     excused: frozenset[int] = frozenset()
+    policy: Policy = DEFAULT_POLICY
 
     @property
     def basis(self) -> str:
@@ -124,7 +127,7 @@ class ClusterState:
 
     def plan(self, rules: Rules) -> list[Move]:
         """Return the moves from the wanted placements."""
-        return plan(self.hosts, list(self.placements.values()), self.sizes, rules)
+        return plan(self.hosts, list(self.placements.values()), self.sizes, rules, self.policy)
 
     def needed(self) -> list[Placement]:
         """Return the placements, but for groups that no table uses and that have no quorum."""

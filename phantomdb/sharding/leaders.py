@@ -1,8 +1,9 @@
 """Spreads the leaders of shard groups over the members, and keeps group 2 with the primary.
 
 A group's preferred leader is the one in its placement. If that member is not eligible, it is the
-first eligible voter in the order in which voters campaign. So only the groups of a member that
-fails or returns ever move. Each node transfers the groups that it leads; there is no coordinator.
+first eligible voter in the order in which voters campaign, in the preferred region if possible. So
+only the groups of a member that fails or returns ever move. Each node transfers the groups that it
+leads; there is no coordinator.
 
 A transfer pauses a group's writes, and fails its open transactions with 40001. So a move must have
 been due for a while, and repeated moves to one member wait longer each time.
@@ -36,13 +37,18 @@ class Candidate:
     is_eligible: bool
     #: Lag only delays a move to it. If lag took groups away, every burst of writes would.
     has_caught_up: bool
+    #: Whether it is in the preferred region.
+    is_preferred: bool = False
 
 
-def preferred_leader(placement: Placement, eligible: Collection[int]) -> int | None:
+def preferred_leader(
+    placement: Placement, eligible: Collection[int], preferred: Collection[int] = ()
+) -> int | None:
     """Return the member that should lead a shard group, or `None` if no voter is eligible."""
     if placement.leader in eligible:
         return placement.leader
     order = succession(placement.group, placement.voters)
+    order.sort(key=lambda node: node not in preferred)
     return next((node for node in order if node in eligible), None)
 
 
@@ -56,11 +62,12 @@ def plan(
     """Return the groups that `node` should give up, by the members that should get them."""
     eligible = {it.node for it in members if it.is_eligible}
     ready = {it.node for it in members if it.is_eligible and it.has_caught_up} - {node}
+    preferred = {it.node for it in members if it.is_preferred}
     moves: dict[int, list[int]] = {}
     for group in led:
         target = primary if group == ROWS_GROUP else None
         if group > ROWS_GROUP and group in placements:
-            target = preferred_leader(placements[group], eligible)
+            target = preferred_leader(placements[group], eligible, preferred)
         if target is not None and target in ready:
             moves.setdefault(target, []).append(group)
     return moves
@@ -110,8 +117,9 @@ class LeaderBalancer:
         """Start the transfers that are due. One that fails is due again later."""
         node, placements = self._node, self._store.placements
         job = self._store.state.running
-        # Without shards a move gains nothing, and would fail open transactions.
-        led = node.led() if len(placements) > 1 and not self._is_paused() else []
+        # Without shards or a preferred region a move gains nothing, and fails open transactions.
+        is_useful = len(placements) > 1 or self._store.state.policy.prefer
+        led = node.led() if is_useful and not self._is_paused() else []
         if job:
             led = [group for group in led if group not in job.previous]
         moves = plan(led, node.id, self._members(), node.group(SYSTEM_GROUP).leader, placements)

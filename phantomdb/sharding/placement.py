@@ -34,7 +34,7 @@ class Condition(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """A node, as far as placement is concerned. No rule reads `labels` yet."""
+    """A node, as far as placement is concerned."""
 
     id: int
     name: str
@@ -43,6 +43,17 @@ class Host:
     #: False if it is tagged `nofailover`.
     may_lead: bool = True
     labels: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def region(self) -> str:
+        """Its label `region`, or ""."""
+        return self.labels.get("region", "")
+
+    @property
+    def zone(self) -> str:
+        """Its label `zone`, or "". Zones of the same name in two regions are different zones."""
+        zone = self.labels.get("zone", "")
+        return f"{self.region}/{zone}" if zone and self.region else zone
 
     @property
     def is_up(self) -> bool:

@@ -1,17 +1,19 @@
 """Chooses the founders of new groups, and the moves that repair and even out the others. Pure.
 
-The plan is greedy. It first restores missing copies, then empties leaving nodes, then evens out
-bytes, and last leaders. It starts from the wanted placements, so running moves count as done.
-`_Board.targets` alone decides which nodes may take a copy.
+The plan is greedy. It first restores missing copies, then empties leaving nodes, then spreads
+copies over regions and zones, then evens out bytes, and last leaders. It starts from the wanted
+placements, so running moves count as done.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import cache
 
 from phantomdb.consensus.elections import succession
 from phantomdb.sharding.placement import Condition, Host, Hosts, Placement, has_quorum
+from phantomdb.sharding.policy import DEFAULT_POLICY, Policy, members
 
 #: Each copy weighs this much beyond its size, so small shards are spread by their number.
 BASE_BYTES = 64 << 20
@@ -71,21 +73,31 @@ def apply(placement: Placement, moves: Iterable[Move]) -> Placement:
 
 
 def plan(
-    hosts: Hosts, placements: Sequence[Placement], sizes: Mapping[int, int], rules: Rules
+    hosts: Hosts,
+    placements: Sequence[Placement],
+    sizes: Mapping[int, int],
+    rules: Rules,
+    policy: Policy = DEFAULT_POLICY,
 ) -> list[Move]:
     """Return the moves, the most urgent first. `hosts` must have every node that holds a copy.
 
     Groups without a quorum cannot change. While half the nodes are unreachable, the fault may be
     this node's, so only drains and removals are planned.
     """
-    board = _Board(hosts, placements, sizes)
-    members = [host.id for host in hosts.values() if host.condition is not Condition.REMOVED]
-    is_calm = has_quorum(members, hosts)
+    board = _Board(hosts, placements, sizes, policy)
+    listed = [host.id for host in hosts.values() if host.condition is not Condition.REMOVED]
+    is_calm = has_quorum(listed, hosts)
     movable = [it.group for it in placements if has_quorum(it.voters, hosts)]
     for group in movable if is_calm else ():
         _restore(board, group)
     for group in movable:
         _evacuate(board, group)
+    for group in movable if is_calm else ():
+        _drop_surplus(board, group)
+        # Without a policy, spreading is part of balancing, so it does not undo an operator's moves.
+        is_balanced = rules.balances and (rules.groups is None or group in rules.groups)
+        if is_balanced or not policy.is_default:
+            _spread(board, group)
     if not (is_calm and rules.balances):
         return board.moves()
     groups = [group for group in board.shards if rules.groups is None or group in rules.groups]
@@ -95,7 +107,11 @@ def plan(
 
 
 def found(
-    groups: range, copies: int, hosts: Hosts, placements: Sequence[Placement]
+    groups: range,
+    copies: int,
+    hosts: Hosts,
+    placements: Sequence[Placement],
+    policy: Policy = DEFAULT_POLICY,
 ) -> list[Placement]:
     """Return the placements of new groups, or none if no node is up.
 
@@ -107,12 +123,16 @@ def found(
     down = [
         it.id for it in hosts.values() if it.condition in (Condition.UNAVAILABLE, Condition.LOST)
     ]
-    spare = down[: max(0, min(copies - len(up), len(up) - 1))]
-    board = _Board(hosts, placements, {})
+    count = policy.copies(copies, (hosts[node] for node in up))
+    spare = down[: max(0, min(count - len(up), len(up) - 1))]
+    board = _Board(hosts, placements, {}, policy)
     for group in groups:
         order = succession(group, up)
         order.sort(key=lambda node: (board.held[groups.start, node], board.load[node]))
-        placed = Placement.founded(group, order[:copies] + spare, groups.start, copies)
+        chosen: frozenset[int] = frozenset()
+        for _ in range(min(count, len(order))):
+            chosen |= {board.least_crowded(chosen, order)[0]}
+        placed = Placement.founded(group, [*chosen, *spare], groups.start, copies)
         # Unfit nodes count too: `leaders.py` finds stand-ins until they are fit again.
         board.put(replace(placed, leader=board.by_leaderships(placed)[0]))
     _balance_leaders(board, groups)
@@ -123,9 +143,21 @@ class _Board:
     """The placements as planned so far, with each node's load."""
 
     def __init__(
-        self, hosts: Hosts, placements: Sequence[Placement], sizes: Mapping[int, int]
+        self,
+        hosts: Hosts,
+        placements: Sequence[Placement],
+        sizes: Mapping[int, int],
+        policy: Policy,
     ) -> None:
         self.hosts = hosts
+        self.policy = policy
+        self.preferred = {it.id for it in hosts.values() if policy.is_preferred(it)}
+        #: For each node, one node with the same location. The policy cannot tell those apart.
+        self.place: dict[int, int] = {}
+        firsts: dict[tuple[str, str], int] = {}
+        for host in hosts.values():
+            self.place[host.id] = firsts.setdefault((host.region, host.zone), host.id)
+        self._rank = cache(lambda places: policy.crowding(places, hosts))
         self.placements: dict[int, Placement] = {}
         self.shards = [it.group for it in placements if it.is_shard]
         #: The weight and the number of leaderships by node.
@@ -148,6 +180,10 @@ class _Board:
     def weight(self, group: int) -> int:
         return BASE_BYTES + self._sizes.get(group, 0)
 
+    def crowding(self, nodes: Iterable[int]) -> tuple[int, ...]:
+        """Rank a set of nodes by the policy."""
+        return self._rank(tuple(sorted(map(self.place.__getitem__, nodes))))
+
     def put(self, placement: Placement) -> None:
         """Replace a group's placement."""
         for counted, sign in ((self.placements.get(placement.group), -1), (placement, 1)):
@@ -160,16 +196,40 @@ class _Board:
             self.led[counted.family, counted.leader] += sign
         self.placements[placement.group] = placement
 
-    def targets(self, group: int) -> list[Host]:
-        """Return the nodes that may take a copy of a group, the best first."""
+    def targets(self, group: int, source: int = 0) -> list[int]:
+        """Return the nodes that may take a new copy of a group or that of `source`, best first."""
         placement = self.placements[group]
-        free = [it for it in self.hosts.values() if it.is_up and it.id not in placement.nodes]
-        if not placement.is_shard:
-            return sorted(free, key=lambda it: (not it.may_lead, it.id))
-        return sorted(free, key=lambda it: (self.held[placement.family, it.id], self.load[it.id]))
+        nodes = placement.nodes
+        free = [it.id for it in self.hosts.values() if it.is_up and it.id not in nodes]
+        if placement.is_shard:
+            free.sort(key=lambda node: (self.held[placement.family, node], self.load[node]))
+        else:
+            free.sort(key=lambda node: (not self.hosts[node].may_lead, node))
+        return self.least_crowded(nodes - {source}, free)
+
+    def sources(self, group: int) -> list[int]:
+        """Return the nodes of a group, those that should give up their copy first."""
+        placement = self.placements[group]
+
+        def rank(node: int) -> tuple[int, ...]:
+            held = self.held[placement.family, node]
+            crowding = self.crowding(placement.nodes - {node})
+            return *crowding, self.hosts[node].is_up, -held, -self.load[node], -node
+
+        return sorted(placement.nodes, key=rank)
+
+    def least_crowded(self, nodes: frozenset[int], candidates: Sequence[int]) -> list[int]:
+        """Sort the candidates that could join `nodes` by the policy. The sort is stable."""
+        others = (node for node in candidates if node not in nodes)
+        return sorted(others, key=lambda node: self.crowding(nodes | {node}))
+
+    def crowds(self, group: int, source: int, target: int) -> bool:
+        """Whether moving a copy would rank worse with the policy."""
+        nodes = self.placements[group].nodes
+        return self.crowding(nodes - {source} | {target}) > self.crowding(nodes)
 
     def choose(self, groups: set[int], source: int, target: int, weight_max: float) -> int:
-        """Return the group that should move between two nodes, or 0 if all are too heavy.
+        """Return the group that should move between two nodes, or 0 if none may.
 
         It is of the family that is most uneven between them, and among the largest there.
         """
@@ -180,14 +240,15 @@ class _Board:
 
         for kind in sorted(self._alike, key=rank):
             for group in sorted(self._alike[kind] & groups):
-                if self.weight(group) <= weight_max:
+                if self.weight(group) <= weight_max and not self.crowds(group, source, target):
                     return group
         return 0
 
     def by_leaderships(self, placement: Placement) -> list[int]:
-        """Return a group's voters, those that lead the fewest groups first."""
+        """Sort a group's voters: preferred ones first, then by how many groups they lead."""
         order = succession(placement.group, placement.voters)
-        return sorted(order, key=lambda node: (self.led[placement.family, node], self.leads[node]))
+        order.sort(key=lambda node: (self.led[placement.family, node], self.leads[node]))
+        return sorted(order, key=lambda node: node not in self.preferred)
 
     def least_leading(self, placement: Placement) -> int:
         """Return the voter that should take over a group."""
@@ -227,6 +288,8 @@ class _Board:
             reason = f"{old.name} leads more than its share"
             if old.id not in after.voters:
                 reason = f"{old.name} gives up its vote"
+            elif after.leader in self.preferred and old.id not in self.preferred:
+                reason = f"leaders belong in {self.policy.prefer}"
             moves.append(Move(group, Kind.LEAD, old.id, after.leader, reason))
         return moves
 
@@ -236,15 +299,17 @@ def _restore(board: _Board, group: int) -> None:
     for node in sorted(board.placements[group].nodes):
         host = board.hosts[node]
         is_gone = host.condition in (Condition.LOST, Condition.REMOVED)
-        if is_gone and (targets := board.targets(group)):
-            board.shift(group, node, targets[0].id, f"{host.name} is {host.condition}")
+        if is_gone and (targets := board.targets(group, node)):
+            board.shift(group, node, targets[0], f"{host.name} is {host.condition}")
     placement = board.placements[group]
-    reason = f"the group has {len(placement.nodes)} of {placement.copies} copies"
+    usable = (it for it in members(board.hosts) if it.is_up or it.id in placement.nodes)
+    copies = board.policy.copies(placement.copies, usable)
+    reason = f"the group has {len(placement.nodes)} of {copies} copies"
     # A copy that leaves needs a target more urgently.
     reserved = sum(board.hosts[node].is_leaving for node in placement.nodes)
-    for _ in range(placement.copies - len(placement.nodes)):
+    for _ in range(copies - len(placement.nodes)):
         if len(targets := board.targets(group)) > reserved:
-            board.shift(group, 0, targets[0].id, reason)
+            board.shift(group, 0, targets[0], reason)
 
 
 def _evacuate(board: _Board, group: int) -> None:
@@ -253,14 +318,51 @@ def _evacuate(board: _Board, group: int) -> None:
     leaving = [hosts[node] for node in board.placements[group].nodes if hosts[node].is_leaving]
     for host in sorted(leaving, key=lambda it: (it.is_reachable, it.id)):
         nodes, reason = board.placements[group].nodes, f"{host.name} is {host.condition}"
-        if targets := board.targets(group):
-            board.shift(group, host.id, targets[0].id, reason)
+        if targets := board.targets(group, host.id):
+            board.shift(group, host.id, targets[0], reason)
         elif (
             not awaited_hosts(nodes, hosts)
             and has_quorum(nodes - {host.id}, hosts)
             and any(not hosts[node].is_leaving for node in nodes)
         ):
             board.shift(group, host.id, 0, f"{reason}, and no other node is free")
+
+
+def _drop_surplus(board: _Board, group: int) -> None:
+    """Drop the copies that the policy no longer asks for, once all of a group's nodes are up."""
+    placement = board.placements[group]
+    copies = board.policy.copies(placement.copies, members(board.hosts))
+    if len(placement.nodes) > copies and _intact(board, [group]):
+        for _ in range(len(placement.nodes) - copies):
+            board.shift(group, board.sources(group)[0], 0, f"the group needs only {copies} copies")
+
+
+def _spread(board: _Board, group: int) -> None:
+    """Move a group's copies apart, and its leader into the preferred region."""
+    while move := _less_crowded(board, group):
+        source, target = move
+        old, new = board.hosts[source], board.hosts[target]
+        reason = f"copies are spread over {'zones' if old.region == new.region else 'regions'}"
+        if target in board.preferred and not board.preferred & board.placements[group].nodes:
+            reason = f"leaders belong in {board.policy.prefer}"
+        board.shift(group, source, target, reason)
+    placement = board.placements[group]
+    if placement.is_shard and board.preferred and placement.leader not in board.preferred:
+        best = board.least_leading(placement)
+        if best in board.preferred and board.hosts[best].can_lead:
+            board.put(replace(placement, leader=best))
+
+
+def _less_crowded(board: _Board, group: int) -> tuple[int, int] | None:
+    """Return the source and target of a move that the policy ranks as an improvement."""
+    nodes = board.placements[group].nodes
+    places = {board.place[it.id] for it in board.hosts.values() if it.is_up and it.id not in nodes}
+    now = board.crowding(nodes)
+    for source in board.sources(group):
+        rest = nodes - {source}
+        if board.hosts[source].is_up and any(board.crowding([*rest, it]) < now for it in places):
+            return source, board.targets(group, source)[0]
+    return None
 
 
 def awaited_hosts(nodes: frozenset[int], hosts: Hosts) -> list[Host]:
@@ -290,8 +392,7 @@ def _balance_copies(board: _Board, groups: Sequence[int], rules: Rules) -> None:
     if all(abs(it - mean) <= begins_at * mean for it in load.values()):
         return
     first = dict(load)
-    while chosen := _next_copy(board, load, movable, mean, rules.threshold / 2):
-        group, source, target = chosen
+    for group, source, target in _copy_moves(board, load, movable, mean, rules.threshold / 2):
         node = max(source, target, key=lambda it: abs(first[it] - mean))
         share = abs(first[node] / mean - 1)
         side = "above" if first[node] > mean else "below"
@@ -303,19 +404,35 @@ def _balance_copies(board: _Board, groups: Sequence[int], rules: Rules) -> None:
         load[target] += board.weight(group)
 
 
-def _next_copy(
+def _copy_moves(
     board: _Board, load: dict[int, int], movable: dict[int, set[int]], mean: float, margin: float
-) -> tuple[int, int, int] | None:
-    """Return the group, source and target of the most useful move, if any is needed."""
-    order = sorted(load, key=lambda node: (load[node], node))
-    for source in reversed(order):
-        for target in order[: order.index(source)]:
-            if load[source] <= mean * (1 + margin) and load[target] >= mean * (1 - margin):
-                continue
-            most = (load[source] - load[target]) * _GAP_SHARE
-            if group := board.choose(movable[source] - movable[target], source, target, most):
-                return group, source, target
-    return None
+) -> Iterator[tuple[int, int, int]]:
+    """Yield the group, source and target of the most useful move, while any is needed."""
+    place = board.place
+    # Where the policy keeps a node heavy, searching its groups after each move would take minutes.
+    blocked: set[tuple[int, int]] = set()
+
+    def next_move() -> tuple[int, int, int] | None:
+        order = sorted(load, key=lambda node: (load[node], node))
+        for source in reversed(order):
+            for target in order[: order.index(source)]:
+                is_even = load[source] <= mean * (1 + margin) and load[target] >= mean * (
+                    1 - margin
+                )
+                if is_even or (source, place[target]) in blocked:
+                    continue
+                most = (load[source] - load[target]) * _GAP_SHARE
+                if group := board.choose(movable[source] - movable[target], source, target, most):
+                    return group, source, target
+                if place[source] != place[target]:
+                    blocked.add((source, place[target]))
+        return None
+
+    while move := next_move():
+        while move:
+            yield move
+            move = next_move()
+        blocked.clear()
 
 
 def _balance_leaders(board: _Board, groups: Sequence[int]) -> None:
@@ -336,5 +453,7 @@ def _is_better_leader(board: _Board, placement: Placement, node: int) -> bool:
     leader = placement.leader
     if not board.hosts[node].can_lead:
         return False
+    if (node in board.preferred) != (leader in board.preferred):
+        return node in board.preferred
     gap = board.led[placement.family, leader] - board.led[placement.family, node]
     return gap > 1 or (gap == 1 and board.leads[leader] - board.leads[node] > 1)

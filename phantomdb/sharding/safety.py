@@ -9,6 +9,7 @@ from dataclasses import replace
 from phantomdb.base.errors import Refused
 from phantomdb.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.sharding.planner import Kind, Move, Rules, apply, awaited_hosts, plan
+from phantomdb.sharding.policy import DEFAULT_POLICY, Policy
 
 _START_THEM = "Start the unreachable nodes, or remove them first."
 
@@ -17,12 +18,17 @@ class CannotLeave(Refused):
     """The cluster still needs a node."""
 
 
-def check_drain(node: int, hosts: Hosts, placements: Sequence[Placement]) -> list[str]:
+def check_drain(
+    node: int, hosts: Hosts, placements: Sequence[Placement], policy: Policy = DEFAULT_POLICY
+) -> list[str]:
     """Raise `CannotLeave` unless all copies can leave a node now. Returns warnings."""
-    name = hosts[node].name
+    name, before_drain = hosts[node].name, hosts
     hosts = {**hosts, node: replace(hosts[node], condition=Condition.DRAINING)}
+    if (obstacles := policy.obstacles(hosts)) and not policy.obstacles(before_drain):
+        hint = "Add a node first, or change the rules with `phantomdb region survive` or `prefer`."
+        raise CannotLeave(f"{name} cannot leave: without it, {obstacles[0]}", hint=hint)
     moves: dict[int, list[Move]] = {}
-    for move in plan(hosts, placements, {}, Rules(balances=False)):
+    for move in plan(hosts, placements, {}, Rules(balances=False), policy):
         moves.setdefault(move.group, []).append(move)
     fewest = 0
     for before in (it for it in placements if node in it.nodes):

@@ -2,7 +2,7 @@
 
     SHARD_RANGES [first set]  [first set, count]: the allocated sets, without gaps
     PLACEMENTS   [group]      `Placement.to_wire`
-    REBALANCING  [0]          the job, and the state of automatic rebalancing
+    REBALANCING  [0]          the job, the state of automatic rebalancing, and the policy
 
 Every write includes the last row, conditional on its version. So a writer whose copy is stale
 changes nothing. A group without a placement row belongs on the cluster's founders, as all groups of
@@ -26,6 +26,7 @@ from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.sharding.jobs import Job, Progress, Rebalancing, Task
 from phantomdb.sharding.placement import Placement
 from phantomdb.sharding.planner import Kind, Move, Rules
+from phantomdb.sharding.policy import DEFAULT_POLICY, Policy, Survive
 
 
 class PlacementStore:
@@ -100,13 +101,15 @@ def _set_of(nodes: list[int] | None) -> frozenset[int] | None:
 def encode(state: Rebalancing) -> bytes:
     """Encode the `REBALANCING` row."""
     job = state.job and _job_to_wire(state.job)
-    return cbor2.dumps([job, state.is_paused, _listed(state.balanced), dict(state.leaving)])
+    fields = [job, state.is_paused, _listed(state.balanced), dict(state.leaving)]
+    return cbor2.dumps([*fields, [str(state.policy.survive), state.policy.prefer]])
 
 
 def decode(value: bytes) -> Rebalancing:
     """Decode the `REBALANCING` row. A newer node may have appended fields to any of its arrays."""
-    job, is_paused, balanced, leaving, *_ = cbor2.loads(value)
-    return Rebalancing(job and _job_from_wire(job), is_paused, _set_of(balanced), leaving)
+    job, is_paused, balanced, leaving, *rest = cbor2.loads(value)
+    policy = Policy(Survive(rest[0][0]), rest[0][1]) if rest else DEFAULT_POLICY
+    return Rebalancing(job and _job_from_wire(job), is_paused, _set_of(balanced), leaving, policy)
 
 
 def _job_to_wire(job: Job) -> list[Any]:

@@ -278,6 +278,8 @@ class DiskReport(Message):
 AVAILABILITY = 4_096
 #: The feature of releases whose nodes join and leave, and whose groups change their members.
 MEMBERS = 32_768
+#: The feature of releases that keep the placement policy. Retention holds came with the same one.
+POLICY = 1_048_576
 
 
 @message(tag=10)

@@ -67,7 +67,8 @@ class Controller:
         if survey.node.group(SYSTEM_GROUP).leader != survey.node.id or not survey.can_move_copies():
             return
         state, is_held = survey.store.state, survey.configured.known.is_paused
-        inputs = self._basis, survey.store.version, survey.store.end, is_held
+        labelled = survey.membership.nodes.version
+        inputs = self._basis, labelled, survey.store.version, survey.store.end, is_held
         may_start = is_settled and inputs != self._declined and not (state.is_paused or is_held)
         if not (state.running or state.leaving or may_start):
             return

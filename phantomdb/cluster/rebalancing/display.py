@@ -2,11 +2,14 @@
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
+from phantomdb.catalog.keys import ROWS_GROUP
 from phantomdb.cluster.rebalancing.survey import Survey
 from phantomdb.sharding.jobs import ClusterState, Job, Progress
 from phantomdb.sharding.placement import Condition
 from phantomdb.sharding.planner import Move, apply
+from phantomdb.sharding.policy import members
 from phantomdb.sharding.safety import CannotLeave, check_drain
 
 Json = dict[str, object]
@@ -95,11 +98,44 @@ def describe_status(survey: Survey, cluster: ClusterState) -> Json:
     }
 
 
+def describe_regions(survey: Survey, cluster: ClusterState) -> Json:
+    """Return the policy, whether the groups meet it, and each region's share of all groups."""
+    policy, hosts, leaders = cluster.policy, cluster.hosts, survey.leaders()
+    misplaced = 0
+    for placement in cluster.needed():
+        for actual in cluster.reports(placement):
+            voters = tuple(actual.voters & hosts.keys()) if actual else placement.voters
+            misplaced += not policy.is_met(replace(placement, voters=voters), hosts)
+    groups = [*cluster.placements, ROWS_GROUP]
+    copies = Counter(node for group in groups for node in survey.holders(group))
+    leads = Counter(leaders.get(group) for group in groups)
+    regions = []
+    for name in sorted({it.region for it in members(hosts)}):
+        nodes = [it for it in members(hosts) if it.region == name]
+        regions.append(
+            {
+                "name": name or None,
+                "zones": sorted({it.labels["zone"] for it in nodes if it.zone}),
+                "nodes": [it.name for it in nodes],
+                "up": sum(it.is_up for it in nodes),
+                "copies": sum(copies[it.id] for it in nodes),
+                "leaders": sum(leads[it.id] for it in nodes),
+            }
+        )
+    return {
+        "survive": str(policy.survive),
+        "prefer": policy.prefer or None,
+        "unmet": policy.obstacles(hosts),
+        "misplaced": misplaced,
+        "regions": regions,
+    }
+
+
 def _obstacle(leaving: Iterable[int], cluster: ClusterState) -> str | None:
     """Return why a drain that was accepted cannot go on now, if so."""
     for node in cluster.hosts.keys() & leaving:
         try:
-            check_drain(node, cluster.hosts, cluster.needed())
+            check_drain(node, cluster.hosts, cluster.needed(), cluster.policy)
         except CannotLeave as error:
             return error.message
     return None

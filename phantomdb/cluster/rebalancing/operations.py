@@ -1,4 +1,4 @@
-"""Operators' requests: start and stop jobs, move a copy, and drain and remove nodes.
+"""Operators' requests: start and stop jobs, move a copy, drain and remove nodes, set the policy.
 
 Any node takes them. Each is checked and then written as one conditional entry of the system group,
 whose leader carries it out. So a request outlives its client, and two requests that are each safe
@@ -22,6 +22,8 @@ from phantomdb.sharding import jobs, safety
 from phantomdb.sharding.jobs import ClusterState, Job, Progress, Rebalancing
 from phantomdb.sharding.placement import has_quorum
 from phantomdb.sharding.planner import Kind, Move, Rules
+from phantomdb.sharding.policy import Policy, Survive
+from phantomdb.wire import messages
 
 _T = TypeVar("_T")
 #: Attempts at a request that conflicts with a running job's writes.
@@ -30,6 +32,10 @@ _TRIES = 50
 _CHECK_S = 0.02
 #: How long a job with fixed moves waits for the running one.
 TURN_S = 30.0
+
+
+class PolicyRefused(Refused):
+    """The nodes cannot meet a placement policy."""
 
 
 class Operations:
@@ -123,6 +129,34 @@ class Operations:
 
         return await self._attempt(act)
 
+    async def set_policy(self, author: str, survive: Survive | None, prefer: str | None) -> None:
+        """Change the given parts of the policy, and start the moves. Raises `PolicyRefused`."""
+
+        async def act(state: Rebalancing, cluster: ClusterState) -> None:
+            if not self.survey.membership.has_feature(messages.POLICY):
+                message = "placement rules need a newer release on some member"
+                raise PolicyRefused(message, hint="Upgrade and start all nodes first.")
+            # Only the changed part is checked, so that an unmet rule never blocks relaxing another.
+            if obstacles := Policy(survive or Survive.NODE, prefer or "").obstacles(cluster.hosts):
+                hint = "Nodes get their location from `phantomdb start --labels region=R,zone=Z`."
+                raise PolicyRefused(
+                    f"the nodes cannot meet this: {'; '.join(obstacles)}", hint=hint
+                )
+            old = state.policy
+            policy = Policy(survive or old.survive, old.prefer if prefer is None else prefer)
+            state, rules = replace(state, policy=policy, balanced=frozenset()), Rules()
+            cluster = replace(cluster, policy=policy)
+            if job := state.running:
+                state = replace(state, job=replace(job, rules=job.rules and rules, basis=""))
+            elif moves := cluster.plan(rules):
+                state = jobs.begin(state, cluster, moves, rules, author)
+            what = f"survive {policy.survive}, prefer {policy.prefer or 'no region'}"
+            why = f"{author} has asked for it"
+            decision = {"kind": "policy", "subject": "cluster", "what": what, "why": why}
+            await self.survey.commit(self._store.writes(state), decision)
+
+        await self._attempt(act)
+
     def member(self, name: str) -> NodeEntry:
         """Return the member of that name. Raises `UsageError`."""
         nodes = self.survey.membership.nodes
@@ -136,7 +170,7 @@ class Operations:
 
         async def act(state: Rebalancing, cluster: ClusterState) -> list[str]:
             node = self.member(name).id
-            warnings = safety.check_drain(node, cluster.hosts, cluster.needed())
+            warnings = safety.check_drain(node, cluster.hosts, cluster.needed(), cluster.policy)
             leaving = {**state.leaving, node: removes or state.leaving.get(node, False)}
             what = f"{name} is to be {'removed' if removes else 'drained'}"
             await self._set_state(
@@ -202,6 +236,15 @@ def single_move(cluster: ClusterState, group: int, source: int, target: int) -> 
         raise Refused(f"{new.name} cannot take a copy: it is {new.condition}")
     if not has_quorum(placement.voters, cluster.hosts):
         raise Refused("the shard cannot move: its group has no quorum")
+    policy, nodes = cluster.policy, placement.nodes
+    before, after = (
+        policy.crowding(it, cluster.hosts) for it in (nodes, nodes - {source} | {target})
+    )
+    if not policy.is_default and after > before:
+        message = f"the copy cannot move to {new.name}: the placement rules would move it back"
+        raise Refused(
+            message, hint="Choose a node in the same zone. See `phantomdb region status`."
+        )
     reason = "it was asked for"
     moves = [Move(group, Kind.MOVE, source, target, reason, cluster.sizes.get(group, 0))]
     # The new copy takes the old one's place, so the leaders stay spread.

@@ -113,6 +113,11 @@ class Survey:
             entry.id, entry.name, condition, is_reachable, not seen.shuns_leading, entry.labels
         )
 
+    def preferred_nodes(self) -> set[int]:
+        """Return the members in the preferred region; none if there is no such region."""
+        region, live = self.store.state.policy.prefer, self.membership.nodes.live
+        return {it.id for it in live.values() if region and it.labels.get("region") == region}
+
     def repair_after_s(self) -> float:
         """Return the value of `phantom.repair_after`."""
         parameters = self.configured.known.parameters
@@ -144,6 +149,7 @@ class Survey:
             {group: it for group, it in actual.items() if it is not None},
             dict(sizes),
             self.excused(),
+            self.store.state.policy,
         )
 
     async def commit(

@@ -21,9 +21,10 @@ from phantomdb.base.errors import (
     UsageError,
 )
 from phantomdb.cluster.availability.switchover import NoSwitchover
+from phantomdb.cluster.rebalancing.operations import PolicyRefused
 from phantomdb.core import Reactor
 from phantomdb.core.events import HttpRequest
-from phantomdb.serve.admin import config, patroni, rebalancing, records, shards
+from phantomdb.serve.admin import config, patroni, rebalancing, records, regions, shards
 from phantomdb.serve.admin.calls import Call, Process, Response, Routes, Services
 from phantomdb.serve.admin.login import (
     Caller,
@@ -40,7 +41,12 @@ from phantomdb.sharding.safety import CannotLeave
 logger = logging.getLogger(__name__)
 
 ROUTES: Routes = (
-    patroni.ROUTES | config.ROUTES | records.ROUTES | shards.ROUTES | rebalancing.ROUTES
+    patroni.ROUTES
+    | config.ROUTES
+    | records.ROUTES
+    | shards.ROUTES
+    | rebalancing.ROUTES
+    | regions.ROUTES
 )
 #: The time limit of a request: enough to find a leader and switch over on a slow network.
 PATIENCE_S = 30.0
@@ -58,6 +64,7 @@ _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
     (Corrupted, 500),
     (NotSupported, 501),
     (CannotLeave, 412),
+    (PolicyRefused, 412),
 )
 
 
