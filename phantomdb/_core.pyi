@@ -10,6 +10,7 @@ __all__ = [
     "NodeCore",
     "Reactor",
     "Resp",
+    "Restorer",
     "SearchMapping",
     "Security",
     "check_setting",
@@ -41,6 +42,26 @@ def check_setting(name: str, value: str) -> str:
 
 class CoreError(Exception):
     """An error from the core: `args` are (SQLSTATE, message)."""
+
+@final
+class Restorer:
+    """Writes a new data directory from the pages of a backup."""
+
+    @staticmethod
+    def create(directory: str, name: bytes, kept: list[int]) -> Restorer:
+        """Begin a database with a random `name`. Of set 0, only `kept` relations are written."""
+
+    def write(self, page: bytes, after: int, upto: int) -> None:
+        """Write the versions of a compressed page that were committed in `(after, upto]`."""
+
+    def rows(self, relation: int) -> list[bytes]:
+        """Return the rows of a relation that have been written so far."""
+
+    def finish(self, groups: int, writes: bytes, at: int, now: int) -> None:
+        """Add system rows, as for `write_rows`, and make groups 1 to `groups` durable."""
+
+    def close(self) -> None:
+        """Close the directory, finished or not."""
 
 @final
 class NodeCore:
@@ -188,6 +209,9 @@ class Reactor:
 
     def search(self, token: int, group: int, table: tuple[int, int], request: bytes) -> None:
         """Search a local shard replica of a table, by OID and version. Ends with JSON."""
+
+    def changes(self, token: int, command: bytes) -> None:
+        """Run a command for backups and change feeds (`core/carry/changes.rs`), in CBOR."""
 
     def search_indexes(self, token: int) -> None:
         """Ends with the state of each local search index."""

@@ -161,6 +161,21 @@ pub fn whole_ops_bytes(packed: &[u8], enough: usize) -> Result<usize> {
     Ok(bytes)
 }
 
+/// Compresses packed operations: their length, u32, and an LZ4 block.
+pub fn compress_ops(packed: &[u8]) -> Vec<u8> {
+    lz4_flex::block::compress_prepend_size(packed)
+}
+
+/// Reverses `compress_ops`.
+pub fn decompress_ops(compressed: &[u8]) -> Result<Vec<u8>> {
+    let parts = compressed.split_first_chunk();
+    let parts = parts.map(|(bytes, block)| (u32::from_le_bytes(*bytes) as usize, block));
+    let packed = parts.filter(|(bytes, _)| *bytes <= BATCH_BYTES_MAX).and_then(|(bytes, block)| {
+        lz4_flex::block::decompress(block, bytes).ok().filter(|packed| packed.len() == bytes)
+    });
+    packed.ok_or_else(|| Error::InvalidArgument { what: "a batch does not decompress".into() })
+}
+
 /// An iterator over packed operations. It validates them, since the bytes may be malformed.
 #[derive(Clone, Debug)]
 pub struct Ops<'a>(Reader<'a>);

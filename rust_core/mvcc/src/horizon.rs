@@ -20,6 +20,9 @@
 //! A replica that was installed from a snapshot lacks what its sender had collected, so it is not
 //! read below its *floor*.
 //!
+//! Backups and change feeds read *history*, at timestamps that their clients choose. Such a read
+//! must also lie above all that was collected before the last restart.
+//!
 //! The status of large transactions' writes (`intents`) is tracked here too. A read starts with the
 //! list of intents that it must skip, and collection keeps the versions beneath those.
 
@@ -29,6 +32,7 @@ use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Set, Timestamp, mutant};
 use phantom_lsm::Sight;
 
+use crate::changes::IntentCommits;
 use crate::intents::{Fate, Records};
 
 #[derive(Debug, Default)]
@@ -47,6 +51,8 @@ struct State {
     prepared: Set<(GroupId, Timestamp)>,
     /// The floors above the minimum; the maximum for a replica that is being purged or installed.
     floors: Map<GroupId, Timestamp>,
+    /// No horizon before the last restart has passed this.
+    former: Timestamp,
 }
 
 impl State {
@@ -60,6 +66,11 @@ impl State {
 
     fn floor(&self, group: GroupId) -> Timestamp {
         self.floors.get(&group).copied().unwrap_or_default()
+    }
+
+    fn history_floor(&self, group: GroupId) -> Timestamp {
+        let forgotten = self.records.get(&group).map(|records| records.forgotten_upto);
+        self.horizon.max(self.former).max(self.floor(group)).max(forgotten.unwrap_or_default())
     }
 
     /// The oldest timestamp that a running or future read of a group can use.
@@ -120,6 +131,51 @@ impl Horizon {
         let mut reading = self.read(group, at, own)?;
         reading.sight.at = at.min(applied).0;
         Some(reading)
+    }
+
+    /// Registers a read of a group's history from `at` on; `None` if versions may be missing. Also
+    /// returns the known commits of intents: all, or with `only_later` those after `at`.
+    pub fn read_history(
+        self: &Arc<Self>,
+        group: GroupId,
+        at: Timestamp,
+        only_later: bool,
+    ) -> Option<(Reading, IntentCommits)> {
+        let reading = self.read(group, at, &Arc::default())?;
+        let state = self.0.lock();
+        let after = if only_later { at } else { Timestamp::MIN };
+        let commits = state.records.get(&group).map(|records| records.committed_after(after));
+        let is_whole = at >= state.history_floor(group);
+        drop(state);
+        is_whole.then(|| (reading, commits.unwrap_or_default()))
+    }
+
+    /// The oldest timestamp from which a group's history is whole.
+    pub fn history_floor(&self, group: GroupId) -> Timestamp {
+        self.0.lock().history_floor(group)
+    }
+
+    /// Notes that versions up to `former` may have been collected before this start.
+    pub fn set_former(&self, former: Timestamp) {
+        self.0.lock().former = former;
+    }
+
+    /// The highest that the horizon may have been, before or since the start.
+    pub fn highest(&self) -> Timestamp {
+        let state = self.0.lock();
+        state.horizon.max(state.former)
+    }
+
+    /// The newest commit of a group whose record of intents may be gone.
+    pub fn forgotten_upto(&self, group: GroupId) -> Timestamp {
+        self.0.lock().records.get(&group).map_or(Timestamp::MIN, |it| it.forgotten_upto)
+    }
+
+    /// Takes a group's floor record.
+    pub fn note_forgotten(&self, group: GroupId, upto: Timestamp) {
+        let mut state = self.0.lock();
+        let records = state.records.entry(group).or_default();
+        records.forgotten_upto = records.forgotten_upto.max(upto);
     }
 
     /// Adds or removes a prepared part with this vote timestamp.

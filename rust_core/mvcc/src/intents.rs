@@ -9,6 +9,10 @@
 //! without a record either committed long ago or has no versions left: a committed record is
 //! deleted once no read is older, and an aborted one once compactions have removed its versions.
 //!
+//! The read of changes needs the commit timestamps of intents. So an entry that deletes committed
+//! records also writes the group's *floor record*, with the newest of their commits. It has the form
+//! of an aborted record at timestamp 0, which is harmless to releases that do not know it.
+//!
 //! ```text
 //! record   group u64 | timestamp u64      big endian
 //!          -> fate u8 (0 pending, 1 aborted, 2 committed) | commit timestamp u64, little endian
@@ -53,6 +57,23 @@ impl Fate {
 /// Adds to `ops` the deletion of an intent record.
 pub fn forget(group: GroupId, at: Timestamp, ops: &mut Batch) {
     ops.delete(RECORDS, &record_key(group, at));
+}
+
+/// Adds to `ops` the deletion of committed records, none of which was committed after `upto`.
+pub fn forget_committed(group: GroupId, intents: &[Timestamp], upto: Timestamp, ops: &mut Batch) {
+    for at in intents {
+        forget(group, *at, ops);
+    }
+    if !intents.is_empty() {
+        let value = [&[1][..], &upto.0.to_le_bytes()].concat();
+        ops.put(RECORDS, &record_key(group, Timestamp::MIN), &value);
+    }
+}
+
+/// Decodes a floor record; `None` for any other.
+pub fn read_floor(key: &[u8], value: &[u8]) -> Option<(GroupId, Timestamp)> {
+    let (group, ..) = read_record(key, value).filter(|(_, at, _)| *at == Timestamp::MIN)?;
+    Some((group, Timestamp(u64::from_le_bytes(*value.last_chunk()?))))
 }
 
 fn record_key(group: GroupId, at: Timestamp) -> Vec<u8> {
@@ -106,6 +127,8 @@ pub(crate) struct Records {
     newest: Timestamp,
     /// Committed intents that every read sees, whose records can be deleted.
     settled: Vec<Timestamp>,
+    /// The newest commit whose record was settled here, or deleted by any leader.
+    pub forgotten_upto: Timestamp,
 }
 
 impl Records {
@@ -137,6 +160,18 @@ impl Records {
             Fate::Pending | Fate::Aborted => true,
         };
         self.fates.iter().filter(|(_, fate)| is_hidden(fate)).map(|(at, _)| at.0).collect()
+    }
+
+    /// The intents that were committed after a timestamp, each with its commit.
+    pub fn committed_after(&self, after: Timestamp) -> Map<u64, u64> {
+        if self.newest <= after {
+            return Map::new();
+        }
+        let committed = self.fates.iter().filter_map(|(at, fate)| match fate {
+            Fate::Committed(commit) if *commit > after => Some((at.0, commit.0)),
+            _ => None,
+        });
+        committed.collect()
     }
 
     /// The pending intents.
@@ -177,7 +212,9 @@ impl Records {
         let settled = self.fates.iter().filter(|(_, fate)| is_settled(fate)).map(|(at, _)| *at);
         let settled: Vec<Timestamp> = settled.collect();
         for at in &settled {
-            self.fates.remove(at);
+            if let Some(Fate::Committed(commit)) = self.fates.remove(at) {
+                self.forgotten_upto = self.forgotten_upto.max(commit);
+            }
         }
         self.settled.extend(settled);
     }

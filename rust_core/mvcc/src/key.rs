@@ -59,6 +59,8 @@ impl RelationId {
     pub const OUTCOMES: Self = Self { set: FIRST_SET, number: 9 };
     /// Table statistics from ANALYZE, by OID.
     pub const STATISTICS: Self = Self { set: FIRST_SET, number: 10 };
+    /// Retention holds, by name.
+    pub const HOLDS: Self = Self { set: FIRST_SET, number: 31 };
     /// Table descriptors written by release 0.1, which are not migrated.
     pub const FORMER_TABLES: Self = Self { set: SYSTEM_SET, number: 2 };
 

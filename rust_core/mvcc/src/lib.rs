@@ -16,6 +16,7 @@
 //! This crate knows nothing of SQL, row formats, sockets or replication.
 
 mod admission;
+pub mod changes;
 mod horizon;
 pub mod intents;
 pub mod key;

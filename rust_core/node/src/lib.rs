@@ -38,6 +38,7 @@
 /// 65536 fragments of distributed plans
 /// 131072 descriptors of tables with key prefixes; the `phantom` functions; control messages of the cache
 /// 262144 descriptors of tables with a search mapping; control messages of search
+/// 1048576 retention holds, the read of changes, and snapshots that keep their history readable
 /// 16777216 control messages that make a node apply the newest catalog
 /// ```
 pub const FEATURES: u64 = 1
@@ -54,6 +55,7 @@ pub const FEATURES: u64 = 1
     | SAVEPOINTS
     | LSNS
     | TABLE_LOCKS
+    | CHANGES
     | FRAGMENTS
     | CATALOG_BARRIERS
     | SHARDS
@@ -87,6 +89,8 @@ const SAVEPOINTS: u64 = 2048;
 const LSNS: u64 = 4096;
 /// Feature bit: leaders make writers wait for LOCK TABLE in its SHARE and EXCLUSIVE modes.
 const TABLE_LOCKS: u64 = 8192;
+/// Feature bit: retention holds and the read of changes.
+const CHANGES: u64 = 1_048_576;
 /// Feature bit: shard groups and distributed tables.
 const SHARDS: u64 = 16_384;
 /// Feature bit: a node runs fragments for other gateways.

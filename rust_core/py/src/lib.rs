@@ -6,6 +6,7 @@
 mod node;
 mod reactor;
 mod resp;
+mod restore;
 mod search;
 mod security;
 
@@ -37,6 +38,7 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(shard_of_text, module)?)?;
     module.add_class::<resp::Resp>()?;
     module.add_class::<node::NodeCore>()?;
+    module.add_class::<restore::Restorer>()?;
     module.add_class::<search::SearchMapping>()?;
     module.add_class::<security::Security>()?;
     module.add_class::<reactor::Reactor>()

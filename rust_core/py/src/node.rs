@@ -39,7 +39,7 @@ fn io(what: &str, error: &std::io::Error) -> PyErr {
     raise(&Error::new(code, format!("{what}: {error}")))
 }
 
-fn replication_error(error: &replication::Error) -> PyErr {
+pub(crate) fn replication_error(error: &replication::Error) -> PyErr {
     raise(&Error::new(error.sqlstate(), error.to_string()))
 }
 

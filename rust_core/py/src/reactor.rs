@@ -272,6 +272,10 @@ impl Reactor {
         self.say(Command::Replica(token, command.to_vec()));
     }
 
+    fn changes(&self, token: u64, command: &[u8]) {
+        self.say(Command::Changes(token, command.to_vec()));
+    }
+
     fn bulk(&self, peer: u32, message: &[u8]) {
         self.say(Command::Bulk(NodeId(peer), message.to_vec()));
     }
@@ -328,7 +332,8 @@ impl Reactor {
 
     // Commands for listeners and admin connections.
 
-    fn respond(&self, conn: u64, status: u16, headers: Vec<(String, String)>, body: Vec<u8>) {
+    fn respond(&self, conn: u64, status: u16, headers: Vec<(String, String)>, body: &[u8]) {
+        let body = body.to_vec();
         self.say(Command::Respond(ConnId::of(conn), Response { status, headers, body }));
     }
 

@@ -157,6 +157,8 @@ pub enum Command {
     LockWaits(u64),
     /// Searches a local shard replica: a token, the group, the table's OID and version, and JSON.
     Search(u64, GroupId, (u32, u32), Vec<u8>),
+    /// A command for backups and change feeds: a token, and CBOR.
+    Changes(u64, Vec<u8>),
     /// Asks for the state of the local search indexes: a token.
     SearchIndexes(u64),
     /// Fails a waiting request with `40P01`: a token, its group, its transaction, its number.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use phantom_base::sync::Ordering;
 
 use super::{Engine, Inner, Snapshot};
-use crate::iter::{At, Iter, LevelCursor, Merge, Source, VersionIter, Writes};
+use crate::iter::{At, History, Iter, LevelCursor, Merge, Source, VersionIter, Writes};
 use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
 use crate::table::{Access, Block, Found, Table, TableCursor, Version};
@@ -215,12 +215,39 @@ impl Engine {
     /// dropped as soon as this returns.
     pub fn writes(&self, at: &Snapshot, k: Keyspace, span: (&[u8], &[u8])) -> Result<Writes> {
         let (keyspace, _) = self.inner.keyspace(k)?;
+        let sources = self.uncached_sources(keyspace, span, None);
+        Writes::new(Merge::new(sources, Direction::Backward), k, at.seq().0, span)
+    }
+
+    /// Scans the versions and tombstones in `start..end` forward, past the block cache. Those with
+    /// timestamps at or below `above` may be left out.
+    pub fn history(
+        &self,
+        at: &Snapshot,
+        k: Keyspace,
+        span: (&[u8], &[u8]),
+        above: u64,
+    ) -> Result<History> {
+        let sources = self.uncached_sources(self.inner.versioned(k)?, span, Some(above));
+        History::new(Merge::new(sources, Direction::Forward), at.seq().0, span)
+    }
+
+    /// The memtables and tables that may have entries in a span, with timestamps above `above`.
+    fn uncached_sources(
+        &self,
+        keyspace: usize,
+        span: (&[u8], &[u8]),
+        above: Option<u64>,
+    ) -> Vec<Source> {
         let (view, cache) = (self.inner.view.load_full(), &self.inner.cache);
+        let is_new = |newest: u64| above.is_none_or(|above| newest > above);
         let memtables = view.memtables().filter(|it| !it.lists[keyspace].is_empty());
+        let memtables = memtables.filter(|it| is_new(it.lists[keyspace].newest()));
         let mut sources: Vec<_> =
             memtables.map(|it| Source::Mem(MemCursor::new(it.clone(), keyspace))).collect();
         for level in 0..LEVELS {
             let tables = view.levels[keyspace].tables(level).iter();
+            let tables = tables.filter(|table| is_new(table.properties.newest));
             let tables = tables.filter(|table| table.overlaps(span.0, span.1)).cloned();
             if level == 0 {
                 let cursor = |table| TableCursor::new(table, cache.clone(), Access::Pass);
@@ -230,7 +257,7 @@ impl Engine {
                 sources.push(Source::Level(cursor));
             }
         }
-        Writes::new(Merge::new(sources, Direction::Backward), k, at.seq().0, span)
+        sources
     }
 }
 

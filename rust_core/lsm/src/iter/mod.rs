@@ -9,6 +9,7 @@
     reason = "called, they find an entry's value for who wants its key"
 )]
 
+mod history;
 mod level;
 mod plain;
 mod versions;
@@ -20,6 +21,7 @@ use crate::memtable::MemCursor;
 use crate::table::TableCursor;
 use crate::{Direction, Result, key};
 
+pub use history::History;
 pub(crate) use level::LevelCursor;
 pub use plain::Iter;
 pub(crate) use versions::At;

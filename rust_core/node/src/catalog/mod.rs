@@ -10,6 +10,7 @@
 //! dropped.
 
 mod former;
+mod holds;
 mod own;
 mod placement;
 mod unnamed;
@@ -31,6 +32,7 @@ use phantom_types::{
 
 use crate::replication::{Applied, Observer, Replaced};
 use former::FormerTables;
+use holds::Holds;
 
 pub use own::{OwnObjects, own_objects, own_statistics, seen_from};
 pub use placement::{Placement, SYSTEM_SET, ShardSizes};
@@ -51,6 +53,7 @@ pub struct Catalog {
     /// The same by set and OID, as the schema keys in shards say.
     shard_schemas: Arc<Mutex<Map<(u32, u32), u32>>>,
     former: Arc<Mutex<FormerTables>>,
+    holds: Holds,
     placement: Arc<RwLock<Placement>>,
     /// The sizes of relations by set, as the leaders of shards have announced them.
     remote_sizes: Arc<Mutex<ShardSizes>>,
@@ -287,6 +290,11 @@ impl Catalog {
         }
     }
 
+    /// The retention holds.
+    pub fn holds(&self) -> &Holds {
+        &self.holds
+    }
+
     /// Sets the placement of rows.
     pub fn place(&self, placement: Placement) {
         *self.placement.write() = placement;
@@ -329,6 +337,7 @@ impl Catalog {
 
     /// Replaces the catalog in memory by the stored one, which is applied up to `position`.
     fn load_objects(&self, reader: &Reader, position: u64) -> phantom_base::Result<()> {
+        self.holds.load(reader)?;
         let schema = unnamed::schema_versions(FIRST_SET, reader)?;
         let (mut former, mut oids) = (FormerTables::default(), Vec::new());
         let relation = RelationId::FORMER_TABLES;
@@ -442,6 +451,8 @@ impl Observer for CatalogWatcher {
                 touched.push(oid);
             } else if [placement::SHARD_RANGES, placement::REBALANCING].contains(&relation) {
                 self.catalog.has_new_ranges.store(true, Ordering::Relaxed);
+            } else if relation == RelationId::HOLDS {
+                self.catalog.holds.set(key, row);
             } else if relation == RelationId::STATISTICS {
                 // Unreadable statistics are ignored: correctness does not depend on them.
                 let statistics = row.and_then(|row| Statistics::decode(row).ok()?);

@@ -31,6 +31,8 @@ pub enum Purpose {
     Replica(GroupId, RequestId, Nanos),
     /// A search of the local replica, by its token.
     Search(u64),
+    /// Garbage collection, which must know all retention holds.
+    Holds,
 }
 
 struct Barrier {

@@ -8,18 +8,24 @@
 //! finished. Rows that a later descriptor refers to were written later, or are intents, which are
 //! not collected before every read sees them. Collection sets no timer: an idle node has nothing to
 //! collect.
+//!
+//! The horizon stays below the retention holds, unless the disk is short of space. A node that has
+//! started, or has lost touch with the catalog's group, may not know them all. Its horizon therefore
+//! waits for a read barrier there.
 
 use std::sync::OnceLock;
 
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Lsn, Map, Nanos, Timestamp, mark};
+use phantom_base::{GroupId, Lsn, Map, Nanos, NodeId, Timestamp, mark};
 use phantom_lsm::{Batch, KeySpan, Keyspace, Sight, Span};
 use phantom_mvcc::key::{DATA, RelationId};
-use phantom_mvcc::{Reader, intents};
+use phantom_mvcc::{Horizon, Reader, intents};
 
 use super::NodeCore;
+use super::barriers::Purpose;
 use crate::catalog::{Catalog, SYSTEM_SET, group_of_set};
 use crate::leader::expired_outcomes;
+use crate::replication::Replication;
 use crate::runtime::Pool;
 
 /// The horizon moves so many times while versions are kept.
@@ -30,10 +36,20 @@ const VERSIONED: &str = "the keyspace of versions has versions";
 /// The spans of a set that no descriptor names, and the timestamp up to which their rows go.
 type Dropped = (Vec<KeySpan>, Timestamp);
 
+/// Whether this node knows the retention holds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HoldsState {
+    Stale,
+    /// A barrier is pending.
+    Requested,
+    Current,
+}
+
 /// When the horizon moves, and what is known to be garbage.
 pub struct Collection {
     keep_ns: Nanos,
     next: Nanos,
+    holds: HoldsState,
     /// The catalog's version at the last search for dropped rows, and when that version was first seen.
     catalog: (u64, Timestamp),
     /// The result of the last search in each set.
@@ -46,9 +62,16 @@ pub struct Collection {
 
 impl Collection {
     /// Keeps old versions for `keep_ns`, even if no running read needs them.
-    pub fn new(keep_ns: Nanos) -> Self {
-        let catalog = (0, Timestamp::MIN);
-        Self { keep_ns, next: 0, catalog, dropped: Map::new(), search: None, void: Map::new() }
+    pub fn new(keep_ns: Nanos, replication: &Replication, horizon: &Horizon) -> Self {
+        horizon.set_former(replication.collection_limit(keep_ns / MS));
+        let (catalog, holds) = ((0, Timestamp::MIN), HoldsState::Stale);
+        let (dropped, void) = Default::default();
+        Self { keep_ns, next: 0, holds, catalog, dropped, search: None, void }
+    }
+
+    /// Takes the outcome of the barrier in the catalog's group.
+    pub fn holds_are_current(&mut self, are_current: bool) {
+        self.holds = if are_current { HoldsState::Current } else { HoldsState::Stale };
     }
 }
 
@@ -70,9 +93,37 @@ impl NodeCore {
         self.search_for_dropped();
     }
 
+    /// The timestamp up to which retention holds, and the record of them in the log, allow collection.
+    fn limit_of_holds(&mut self, now: Nanos) -> Timestamp {
+        let (group, replication) = (self.catalog.group(), &self.replication);
+        let is_in_touch =
+            replication.is_readable(group) && replication.leader(group) != NodeId::NONE;
+        match self.collection.holds {
+            HoldsState::Current if !is_in_touch => self.collection.holds = HoldsState::Stale,
+            HoldsState::Stale if is_in_touch => {
+                self.collection.holds = HoldsState::Requested;
+                self.ask_barrier(group, now, Purpose::Holds);
+            }
+            _ => {}
+        }
+        let is_short = self.replication.disk().is_short();
+        let held = if is_short {
+            Timestamp::MAX
+        } else {
+            self.catalog.holds().oldest(self.replication.hlc())
+        };
+        let may_collect = is_short || self.collection.holds == HoldsState::Current;
+        if may_collect || held < Timestamp::MAX {
+            self.replication.move_ceiling(held.max(self.leaders.horizon().highest()));
+        }
+        let limit = held.min(self.replication.collection_limit(self.collection.keep_ns / MS));
+        if may_collect { limit } else { Timestamp::MIN }
+    }
+
     fn collect_versions(&mut self, now: Nanos) {
         let newest_ms = self.replication.hlc().ms();
         let wanted = Timestamp::from_ms(newest_ms.saturating_sub(self.collection.keep_ns / MS));
+        let wanted = wanted.min(self.limit_of_holds(now));
         let horizon = Arc::clone(self.leaders.horizon());
         horizon.advance(wanted.min(self.announcements.oldest_peer_read(now)));
         let engine = Arc::clone(self.replication.engine());

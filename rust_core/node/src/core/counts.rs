@@ -56,6 +56,7 @@ impl NodeCore {
             ("barriers_by_round", self.replication.barriers().by_round),
             ("requests", requests as u64),
             ("open_intents", open_intents.sum::<usize>() as u64),
+            ("hold_age_ms", self.catalog.holds().age_ms(self.replication.hlc())),
             ("statement_repeats", repeats + self.span_resources.repeats),
             ("commits_by_one_group", self.gateway.commits()),
             ("commits_by_several_groups", self.commits.counts().commits),

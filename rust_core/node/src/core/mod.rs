@@ -57,7 +57,7 @@ use crate::indexes::{self, Indexes, Surroundings};
 use crate::leader::{Commits, Input, Shared};
 use crate::replication::{self, Both, Observer, Replication};
 use crate::runtime::real::trim;
-use crate::runtime::{Pool, Runtime};
+use crate::runtime::{Mailbox, Pool, Runtime};
 use crate::session::{Below, Logins, SessionEvent, SessionId, Sessions};
 use crate::span::{RemoteReads, Resources, Spans};
 
@@ -120,6 +120,8 @@ pub struct NodeCore {
     barriers: OwnBarriers,
     current: Current,
     collection: Collection,
+    /// Results of the control plane's commands that ran on a worker: token and CBOR.
+    rendered: Mailbox<(u64, Vec<u8>)>,
     /// The memory account of all statements on this node.
     memory: Arc<Account>,
     spills: spill::SpillDirectory,
@@ -214,6 +216,7 @@ impl NodeCore {
         catalog.place(groups::placement(&replication));
         catalog.load(&engine)?;
         records::begin(&replication, &horizon, &commits, &parts)?;
+        let collection = Collection::new(settings.keep_versions_ns, &replication, &horizon);
         let memory =
             Account::with_spill_files(settings.sql_memory_bytes, Some(Box::new(spills.clone())));
         let account = Some(Arc::clone(&memory));
@@ -243,6 +246,8 @@ impl NodeCore {
             indexes,
             announcements: carry::Announcements::new(&runtime),
             commits: commit::Commits::new(parts),
+            rendered: runtime.mailbox(),
+            collection,
             sessions,
             replication,
             catalog,
@@ -251,7 +256,6 @@ impl NodeCore {
             random,
             barriers: OwnBarriers::new(),
             current: Current::new(),
-            collection: Collection::new(settings.keep_versions_ns),
             memory,
             spills,
             disk,
@@ -429,6 +433,7 @@ impl NodeCore {
                     };
                     self.pending.rows.push((token, outcome));
                 }
+                Purpose::Holds => self.collection.holds_are_current(result.is_ok()),
                 Purpose::Search(token) => self.indexes.barrier_ended(token, result),
                 Purpose::Catalog(wait) => {
                     let (sessions, mut below) = self.split(self.clock.monotonic_ns());

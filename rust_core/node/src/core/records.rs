@@ -4,7 +4,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Timestamp, sqlstate};
 use phantom_lsm::{Direction, Engine, OpKind, Ops, Span};
-use phantom_mvcc::intents::{RECORDS, read_record};
+use phantom_mvcc::intents::{RECORDS, read_floor, read_record};
 use phantom_mvcc::{Fate, Horizon};
 
 use crate::leader::Commits;
@@ -20,6 +20,10 @@ impl Observer for RecordWatcher {
         for op in ops {
             // Deletions are ignored: the horizon forgets a record once every read sees its intents.
             if op.keyspace == RECORDS && op.kind == OpKind::Put {
+                if let Some((group, upto)) = read_floor(op.key, op.value) {
+                    self.0.note_forgotten(group, upto);
+                    continue;
+                }
                 let record = read_record(op.key, op.value);
                 let (group, at, fate) = record.expect("leaders write records that read");
                 is_open |= fate == Fate::Pending;
@@ -83,6 +87,10 @@ fn load(engine: &Engine, horizon: &Horizon, group: GroupId) -> Result<(), Error>
     let span = Span { start: Some(&start), end: Some(&end) };
     let mut records = engine.scan(&at, RECORDS, span, Direction::Forward).map_err(answer)?;
     while let Some((key, value)) = records.next().map_err(answer)? {
+        if let Some((group, upto)) = read_floor(key, value) {
+            horizon.note_forgotten(group, upto);
+            continue;
+        }
         let Some((group, at, fate)) = read_record(key, value) else {
             return Err(Error::new(sqlstate::DATA_CORRUPTED, "the record of intents is damaged"));
         };

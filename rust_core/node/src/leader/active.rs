@@ -12,7 +12,7 @@ use super::commit::bound_to;
 use super::point::{Evaluated, PointJob};
 use super::rows::{self, Wanted};
 use super::sequences::{Aside, Calls};
-use super::shards::OpenRead;
+use super::shards::{OpenChanges, OpenRead};
 use super::steps::{Running, Stepped, StepsJob};
 use super::transactions::Scope;
 use super::transactions::locks::mode_of_write;
@@ -256,6 +256,9 @@ impl Job {
             Self::Shard(ShardWork::Read(read)) => {
                 Reads::Span(read.range.0.clone(), read.range.1.clone())
             }
+            Self::Shard(ShardWork::Changes(read, _)) => {
+                Reads::Span(read.range.0.clone(), read.range.1.clone())
+            }
             _ => return None,
         })
     }
@@ -333,6 +336,8 @@ pub enum Task {
     Scan(Reader, Vec<RowSpan>),
     /// Read for a node that has no replica.
     Read(Box<OpenRead>),
+    /// Read a page of changes.
+    Changes(Box<OpenChanges>),
 }
 
 /// Keys to look up.
@@ -368,7 +373,7 @@ pub enum Worked {
     Stepped(Box<Stepped>),
     /// System rows.
     SystemRows(Result<SystemRows, Error>),
-    /// The reply to a node that has no replica.
+    /// The reply to a node that has no replica, or to a read of changes.
     Read(Result<ShardReply, Error>),
 }
 
@@ -394,6 +399,7 @@ impl Task {
             },
             Self::Scan(reader, spans) => Worked::SystemRows(rows::scan(&reader, &spans)),
             Self::Read(read) => Worked::Read(read.run()),
+            Self::Changes(read) => Worked::Read(read.run()),
         })
     }
 }
@@ -407,6 +413,7 @@ impl std::fmt::Debug for Task {
             Self::Step(_) => "step",
             Self::Scan(..) => "scan",
             Self::Read(_) => "read",
+            Self::Changes(_) => "read changes",
         })
     }
 }

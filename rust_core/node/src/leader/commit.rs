@@ -128,10 +128,10 @@ impl GroupLeader {
         let active = self.get(request);
         let is_wide = !active.intents.is_empty();
         let settled = if is_wide { context.shared.horizon.take_settled(group) } else { Vec::new() };
+        let settled_upto =
+            if is_wide { context.shared.horizon.forgotten_upto(group) } else { Timestamp::MIN };
         let write = |ops: &mut Batch| {
-            for at in &settled {
-                intents::forget(group, *at, ops);
-            }
+            intents::forget_committed(group, &settled, settled_upto, ops);
             for at in &active.intents {
                 Fate::Committed(commit).write(group, *at, ops);
             }

@@ -27,6 +27,7 @@ use phantom_vfs::Vfs;
 use super::clock::Bound;
 use super::error::{Error, Result};
 use super::peers::Peers;
+use super::restore::FOUNDER;
 
 /// `node` slots of the log.
 pub mod node_slot {
@@ -46,6 +47,8 @@ pub mod node_slot {
     pub const PEERS: u64 = 7;
     /// The last replica dropped of each group.
     pub const DROPPED: u64 = 8;
+    /// The ceiling of garbage collection, u64.
+    pub const CEILING: u64 = 9;
 }
 
 /// `state` slots of a group's stream.
@@ -177,7 +180,7 @@ fn database_name(formation: &Formation) -> [u8; 16] {
 }
 
 /// Forming needs no time.
-struct NoClock;
+pub(super) struct NoClock;
 
 impl Clock for NoClock {
     fn wall_ns(&self) -> Nanos {
@@ -220,9 +223,17 @@ pub fn form_with_peers(
         let same = formed == *formation;
         return if same { Ok(()) } else { Err(Error::AlreadyFormed { cluster: formed.cluster }) };
     }
+    let is_restored = engine.position(GroupId::ROWS.0) > 0;
+    if is_restored && (formation.members.len(), formation.node, peers) != (1, FOUNDER, None) {
+        return Err(Error::BadFormation("of a restored directory has no other node"));
+    }
     let configuration = formation.founders().encode();
     let peers = peers.map(Peers::encode);
-    let encoded = formation.encode_as(if peers.is_some() { VERSION_MEMBERSHIP } else { VERSION });
+    let encoded = formation.encode_as(if peers.is_some() || is_restored {
+        VERSION_MEMBERSHIP
+    } else {
+        VERSION
+    });
     let mut records: Vec<Record<'_>> = FIRST_GROUPS
         .iter()
         .filter(|_| formation.is_founder())

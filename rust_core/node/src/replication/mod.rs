@@ -33,6 +33,7 @@
 //!   without one.
 //! - A read-index round gets its timestamp before its frames get theirs.
 
+mod ceiling;
 mod clock;
 mod commands;
 mod drive;
@@ -43,6 +44,7 @@ mod free_space;
 mod groups;
 mod log_view;
 mod peers;
+mod restore;
 mod routes;
 mod snapshots;
 mod syncs;
@@ -66,9 +68,11 @@ pub use formation::{Formation, FormedMember, form, form_with_peers};
 pub use free_space::DiskReport;
 pub use groups::stored::records_span;
 pub use peers::{Peer, Peers, Received, refuse_unnamed};
+pub use restore::Restorer;
 pub use snapshots::{Progress, SnapshotReply, SnapshotRequest};
 pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer, Replaced};
 
+use ceiling::Ceiling;
 use clock::{Stamps, read_support};
 use entry::NewEntry;
 use formation::{node_slot, read_bound, read_formation, renew_formation};
@@ -192,6 +196,7 @@ pub struct Replication {
     log: Arc<Log>,
     machine: Machine,
     stamps: Stamps,
+    ceiling: Ceiling,
     links: Map<NodeId, Link>,
     features: Features,
     barriers: Barriers,
@@ -269,6 +274,7 @@ impl Replication {
 
         let mut opened = Self {
             peers: Peers::read(&log, &formation)?,
+            ceiling: Ceiling::read(&log)?,
             formation,
             incarnation,
             runtime,

@@ -149,7 +149,7 @@ impl Run {
             Some(Ok(SnapshotReply::Prepared(request))) => {
                 next.sender = trouble::any(&mut self.world);
                 let sender = self.replication(next.sender);
-                sender.is_some_and(|it| it.open_snapshot(gid, request, token).is_ok())
+                sender.is_some_and(|it| it.open_snapshot(gid, (request, None), token).is_ok())
             }
             Some(Ok(SnapshotReply::Chunk(chunk, _))) => {
                 self.replication(n).is_some_and(|it| it.install_chunk(gid, &chunk, token).is_ok())

@@ -105,6 +105,7 @@ impl Connections {
                 self.events.extend(result.map(|result| Event::Results(token, result)));
             }
             Command::Replica(token, command) => core.command_replica(token, &command),
+            Command::Changes(token, command) => core.command_changes(token, &command),
             Command::Bulk(peer, message) => core.send_bulk(peer, message),
             Command::LockWaits(token) => core.lock_waits(token),
             Command::Search(token, group, table, json) => core.search(token, group, table, &json),

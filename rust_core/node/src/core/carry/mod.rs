@@ -4,6 +4,8 @@
 //! leader, so the state that the step has read is still current.
 
 mod announcements;
+mod change_text;
+mod changes;
 mod shards;
 
 use phantom_base::{GroupId, Nanos, NodeId};
@@ -180,6 +182,7 @@ impl NodeCore {
     /// Passes the workers' results to the leaders; returns whether there were any.
     pub(super) fn take_worked(&mut self) -> bool {
         self.leaders.look_for_stamps(&mut self.replication);
+        self.pending.rows.extend(self.rendered.take());
         let posted = self.leaders.worked.take();
         let moved = !posted.is_empty();
         for (group, request, worked) in posted {
@@ -268,6 +271,16 @@ impl NodeCore {
             News::Shard(ShardReply::Waits(waits)) => {
                 control::encode_ok(|out| wire::write_waits(&waits, out))
             }
+            News::Shard(ShardReply::Changes(page)) => {
+                control::encode_ok(|out| wire::write_changes(&page, out))
+            }
+            News::Shard(ShardReply::Size(bytes)) => {
+                control::encode_ok(|out| out.u64(bytes).map(drop))
+            }
+            News::Shard(ShardReply::Split(keys)) => control::encode_ok(|out| {
+                crate::cbor::write_list(&keys, out, |key, out| out.bytes(key).map(drop))
+            }),
+            News::Snapshot(reading) => self.encode_now(reading.at()),
             _ => return,
         };
         self.pending.rows.push((token, outcome));

@@ -71,7 +71,12 @@ impl NodeCore {
             Command::DropReplica(group, list) => replication.drop_replica(group, &list)?.map(told),
             Command::PrepareInstall(group) => replication.prepare_install(group, token)?.map(later),
             Command::OpenSnapshot(group, request) => {
-                replication.open_snapshot(group, request, token).map(later)
+                // An older release would take the floor for the newest commit.
+                let has_history = replication.named_by_all() & crate::CHANGES != 0;
+                let horizon = self.leaders.horizon();
+                let history = horizon.read_history(group, horizon.history_floor(group), true);
+                let history = history.filter(|_| has_history).map(|(reading, _)| reading);
+                replication.open_snapshot(group, (request, history), token).map(later)
             }
             Command::ReadSnapshot(name) => {
                 replication.read_snapshot(name, token);

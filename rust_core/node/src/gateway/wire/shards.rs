@@ -10,6 +10,7 @@
 //!          [6, txn, request]                                                        break a deadlock
 //!          [7, at, [range..], [range..], [table..]]                                 fence that checks tables
 //!          [8, at, snapshot, [intent..], range, 0 rows | 1 back | 2 size | 3 split, amount]  read
+//!          [9, [range, from | null, to, resume, with before, bytes, is compressed]]  changes
 //! reply    [0, index, [[key, mode]..]]                                              fenced
 //!          [1, [values..]]                                                          values
 //!          [2, 0 prepared | 1 committed | 2 never, timestamp]                       part
@@ -17,6 +18,7 @@
 //!          [4, [[key, row, version]..], has more, [hidden..]]                       page
 //!          [5, bytes]                                                               size
 //!          [6, [key..]]                                                             split
+//!          [7, [versions, [next key, resume] | null]]                               changes
 //! range    [start, end]                          write   [key, row | null, version seen, mode]
 //! table    [oid, version]                        lock    [key, version | null, mode, when taken]
 //! values   [sequence, next, increment, left, is called, error | null]
@@ -27,6 +29,7 @@ use minicbor::decode::Error as Wrong;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
 use phantom_mvcc::Own;
+use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_sql::bound::WhenTaken;
 use phantom_types::SequenceValues;
 
@@ -61,6 +64,11 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
                 ReadKind::Split(pieces) => (3, pieces),
             };
             out.u8(kind)?.u32(amount).map(drop)
+        }
+        ShardWork::Changes(read, is_compressed) => {
+            write_range(&read.range, out.array(2)?.u8(9)?.array(7)?)?;
+            out.encode(read.from.map(|from| from.0))?.u64(read.to.0)?.u64(read.resume.0)?;
+            out.bool(read.with_before)?.u32(read.bytes)?.bool(*is_compressed).map(drop)
         }
         ShardWork::Apply(apply, waits) => write_apply(apply, out.array(8)?.u8(1)?.bool(*waits)?),
         ShardWork::Draw(calls, unused) => {
@@ -108,6 +116,7 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
                 (kind, _) => return Err(Wrong::message(format!("read of kind {kind}"))),
             },
         })),
+        (9, 2) => read_changes(input)?,
         (1, 8) => {
             let waits = input.bool()?;
             ShardWork::Apply(Arc::new(read_apply(input)?), waits)
@@ -134,6 +143,39 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
     })
 }
 
+/// Reads a request for changes; the control plane writes the same form.
+pub fn read_changes(input: &mut Decoder<'_>) -> Read<ShardWork> {
+    expect_fields(input, 7)?;
+    let read = ChangeRead {
+        range: read_range(input)?,
+        from: maybe(input, |input| input.u64().map(Timestamp))?,
+        to: Timestamp(input.u64()?),
+        resume: Timestamp(input.u64()?),
+        with_before: input.bool()?,
+        bytes: input.u32()?,
+    };
+    Ok(ShardWork::Changes(Box::new(read), input.bool()?))
+}
+
+/// Writes a page of changes; the control plane reads the same form.
+pub fn write_changes(page: &ChangePage, out: &mut Out<'_>) -> Written {
+    out.array(2)?.bytes(&page.ops)?;
+    match &page.next {
+        Some((key, resume)) => out.array(2)?.bytes(key)?.u64(resume.0).map(drop),
+        None => out.null().map(drop),
+    }
+}
+
+fn read_change_page(input: &mut Decoder<'_>) -> Read<ChangePage> {
+    expect_fields(input, 2)?;
+    let ops = input.bytes()?.to_vec();
+    let next = maybe(input, |input| {
+        expect_fields(input, 2)?;
+        Ok((input.bytes()?.to_vec(), Timestamp(input.u64()?)))
+    })?;
+    Ok(ChangePage { ops, next })
+}
+
 pub fn write_reply(reply: &ShardReply, out: &mut Out<'_>) -> Written {
     match reply {
         ShardReply::Fenced(index, taken) => {
@@ -157,6 +199,7 @@ pub fn write_reply(reply: &ShardReply, out: &mut Out<'_>) -> Written {
             })?;
             out.bool(page.has_more)?.encode(&page.hidden).map(drop)
         }
+        ShardReply::Changes(page) => write_changes(page, out.array(2)?.u8(7)?),
         ShardReply::Size(bytes) => out.array(2)?.u8(5)?.u64(*bytes).map(drop),
         ShardReply::Split(keys) => {
             write_list(keys, out.array(2)?.u8(6)?, |key, out| out.bytes(key).map(drop))
@@ -209,6 +252,7 @@ pub fn read_reply(input: &mut Decoder<'_>) -> Read<ShardReply> {
             has_more: input.bool()?,
             hidden: input.decode()?,
         })),
+        (7, 2) => ShardReply::Changes(Box::new(read_change_page(input)?)),
         (5, 2) => ShardReply::Size(input.u64()?),
         (6, 2) => ShardReply::Split(list(input, |input| input.bytes().map(<[u8]>::to_vec))?),
         (tag, _) => return Err(Wrong::message(format!("shard reply {tag} of {fields} fields"))),

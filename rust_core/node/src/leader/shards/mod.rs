@@ -3,10 +3,11 @@
 //! ```text
 //! prepared  the parts that have voted and are not resolved     vote   Prepare, Resolve, Status, Forget
 //! apply     locks and compares rows computed at a gateway      waits  lock waits, for deadlock detection
-//! read      pages for nodes without a replica
+//! read      pages for nodes without a replica                changes  pages for backups and change feeds
 //! ```
 
 mod apply;
+mod changes;
 mod prepared;
 mod read;
 mod vote;
@@ -15,6 +16,7 @@ mod waits;
 use phantom_base::{Nanos, Set, Timestamp};
 use phantom_mvcc::Reads;
 
+pub use self::changes::OpenChanges;
 pub use self::prepared::PreparedParts;
 pub use self::read::OpenRead;
 pub use self::vote::lost_registration;
@@ -55,6 +57,7 @@ impl ShardWork {
         match self {
             Self::Fence(fence) => Some(fence.at),
             Self::Read(read) => Some(read.at),
+            Self::Changes(read, _) => Some(read.to),
             _ => None,
         }
     }
@@ -81,7 +84,9 @@ impl GroupLeader {
             _ if work.read_ts().is_some_and(|at| context.replica.observe(at)) => {
                 self.ask_barrier(context, request, Stage::Barrier);
             }
-            ShardWork::Fence(_) | ShardWork::Read(_) => self.send_away(context, request),
+            ShardWork::Fence(_) | ShardWork::Read(_) | ShardWork::Changes(..) => {
+                self.send_away(context, request);
+            }
             ShardWork::Apply(..) => self.latch(context, request),
             ShardWork::Draw(..) => self.draw_values(context, request),
             &ShardWork::Resolve(txn, how) => self.resolve(context, request, txn, how),
@@ -102,6 +107,10 @@ impl GroupLeader {
             Job::Shard(ShardWork::Read(read)) => {
                 let read = (**read).clone();
                 return self.serve_read(context, request, read);
+            }
+            Job::Shard(ShardWork::Changes(read, is_compressed)) => {
+                let (read, is_compressed) = ((**read).clone(), *is_compressed);
+                return self.serve_changes(context, request, read, is_compressed);
             }
             _ => unreachable!("no other shard work reads"),
         };

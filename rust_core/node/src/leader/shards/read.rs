@@ -8,7 +8,7 @@ use phantom_lsm::Direction;
 use phantom_mvcc::Reader;
 
 use crate::leader::active::Task;
-use crate::leader::work::{PageRow, ReadKind, RowPage, ShardRead, ShardReply};
+use crate::leader::work::{KeyRange, PageRow, ReadKind, RowPage, ShardRead, ShardReply};
 use crate::leader::{Context, GroupLeader, RequestId};
 
 /// Limits on what one request may ask for.
@@ -23,6 +23,11 @@ pub struct OpenRead {
 }
 
 impl GroupLeader {
+    /// Whether a range lies in this group. A relation's end may be the first key of the next set.
+    pub(super) fn has_range(&self, (start, end): &KeyRange) -> bool {
+        start.starts_with(&self.set().to_be_bytes()) && *end <= end_of_set(self.set())
+    }
+
     /// Gives an admitted read to a worker.
     pub(super) fn serve_read(
         &mut self,
@@ -30,9 +35,7 @@ impl GroupLeader {
         request: RequestId,
         read: ShardRead,
     ) {
-        let set = self.set().to_be_bytes();
-        // A relation's end may be the first key of the next set.
-        if !read.range.0.starts_with(&set) || *read.range.1 > *end_of_set(self.set()) {
+        if !self.has_range(&read.range) {
             return self.fail(
                 context,
                 request,

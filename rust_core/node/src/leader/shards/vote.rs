@@ -257,7 +257,9 @@ impl GroupLeader {
     fn take_forgettable(&mut self, context: &Context<'_>) -> Forgotten {
         let all = &mut self.shards.forgettable;
         let outcomes = all.split_off(all.len().saturating_sub(FORGETS_MAX));
-        Forgotten { outcomes, intents: context.shared.horizon.take_settled(self.group) }
+        let horizon = &context.shared.horizon;
+        let intents = horizon.take_settled(self.group);
+        Forgotten { outcomes, intents, intents_upto: horizon.forgotten_upto(self.group) }
     }
 
     /// Takes what a transaction has read.
@@ -270,12 +272,13 @@ impl GroupLeader {
 struct Forgotten {
     outcomes: Vec<TxnId>,
     intents: Vec<Timestamp>,
+    intents_upto: Timestamp,
 }
 
 impl Forgotten {
     fn write(&self, group: phantom_base::GroupId, ops: &mut Batch) {
         self.outcomes.iter().for_each(|txn| Record::delete(group, *txn, ops));
-        self.intents.iter().for_each(|at| intents::forget(group, *at, ops));
+        intents::forget_committed(group, &self.intents, self.intents_upto, ops);
     }
 }
 

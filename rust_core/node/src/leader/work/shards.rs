@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
+use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::{COVERED, Mode, Own};
 use phantom_sql::bound::WhenTaken;
 use phantom_types::SequenceValues;
@@ -32,6 +33,8 @@ pub enum ShardWork {
     BreakDeadlock(TxnId, u64),
     /// Reads for a node that has no replica.
     Read(Box<ShardRead>),
+    /// Reads a page of changes. The flag says whether it is compressed.
+    Changes(Box<ChangeRead>, bool),
 }
 
 /// See `ShardWork::Fence`.
@@ -230,6 +233,8 @@ pub enum ShardReply {
     Size(u64),
     /// Whole keys that split a range.
     Split(Vec<Vec<u8>>),
+    /// A page of changes.
+    Changes(Box<ChangePage>),
 }
 
 /// A request that waits for locks of other sessions.

@@ -256,6 +256,11 @@ impl Stamps {
         self.is_settled().then(|| Bound { at: self.hlc.last(), slack_ms: 0 })
     }
 
+    /// The durable bound.
+    pub fn bound(&self) -> Timestamp {
+        self.bound
+    }
+
     /// The newest stamp issued, merged or looked at.
     pub fn last(&self) -> Timestamp {
         self.hlc.last()

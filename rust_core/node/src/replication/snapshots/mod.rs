@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, ReplicaId, Term, mark};
 use phantom_log::{Record, Stream};
+use phantom_mvcc::Reading;
 use phantom_raft::{Member, Position, Token};
 
 use super::Replication;
@@ -201,10 +202,13 @@ impl Replication {
 
     /// Opens a snapshot for another replica. It is refused until this replica has applied all that
     /// the receiver has committed; the caller then asks again.
+    ///
+    /// With `history`, the receiver may be read from that read's timestamp on. Otherwise only its
+    /// newest versions may.
     pub fn open_snapshot(
         &mut self,
         gid: GroupId,
-        request: SnapshotRequest,
+        (request, history): (SnapshotRequest, Option<Reading>),
         token: Token,
     ) -> std::result::Result<(), Refused> {
         self.refuse_while_starting()?;
@@ -230,7 +234,7 @@ impl Replication {
         let name = xxhash_rust::xxh3::xxh3_64(&unique);
         let outgoing = Outgoing { gid, receiver, progress: Progress::default(), used_at: now };
         snapshots.outgoing.insert(name, outgoing);
-        snapshots.worker.submit(Task::Open { name, token, at, header });
+        snapshots.worker.submit(Task::Open { name, token, at, header, history });
         Ok(())
     }
 

@@ -24,18 +24,18 @@ pub struct Source {
 
 impl Source {
     /// Opens the group's state in `at`. `header` has only the index of its mark, and as its floor the
-    /// sender's clock.
+    /// sender's clock. `history` is the timestamp from which no version has been collected, if that is known.
     pub fn open(
         engine: &Engine,
         at: &Snapshot,
         name: u64,
-        mut header: Header,
+        (mut header, history): (Header, Option<Timestamp>),
         chunk_bytes: usize,
     ) -> Result<Self> {
         header.mark = read_mark(engine, Some(at), header.gid, header.mark.index)?;
         // Collection never passes the newest applied version. The first release did not record that.
         if header.mark.newest > Timestamp::MIN {
-            header.floor = header.mark.newest;
+            header.floor = header.mark.newest.min(history.unwrap_or(Timestamp::MAX));
         }
         let mut scans = Vec::new();
         for (keyspace, (start, end)) in spans(header.gid) {

@@ -11,6 +11,7 @@ use phantom_base::sync::Mutex;
 use phantom_base::{GroupId, Map, mark, mutant};
 use phantom_log::{Record, Stream};
 use phantom_lsm::{Batch, Engine, Keyspace, Ops, Purge, Snapshot, Span, whole_ops_bytes};
+use phantom_mvcc::Reading;
 use phantom_raft::Token;
 
 use super::chunk::Header;
@@ -32,8 +33,8 @@ pub enum Task {
     Clear { gid: GroupId, attempt: u64, is_dropped: bool },
     /// Writes a chunk's payload. The last one comes with the header.
     Write { gid: GroupId, attempt: u64, token: Token, payload: Vec<u8>, last: Option<Box<Header>> },
-    /// Opens a snapshot to send.
-    Open { name: u64, token: Token, at: Snapshot, header: Box<Header> },
+    /// Opens a snapshot to send. `history` keeps old versions until then.
+    Open { name: u64, token: Token, at: Snapshot, header: Box<Header>, history: Option<Reading> },
     /// Reads its next chunk.
     Read { name: u64, token: Token },
     /// Closes it.
@@ -152,8 +153,10 @@ impl Worker {
                     }
                 }
             }
-            Task::Open { name, token, at, header } => {
-                let source = Source::open(&self.engine, &at, name, *header, self.chunk_bytes);
+            Task::Open { name, token, at, header, history } => {
+                let from = history.as_ref().map(Reading::at);
+                let source =
+                    Source::open(&self.engine, &at, name, (*header, from), self.chunk_bytes);
                 let keep = |source| state.sources.entry(name).or_insert(source).total_bytes;
                 self.post(Report::Opened { name, token, outcome: source.map(keep) });
             }
@@ -276,7 +279,7 @@ impl Worker {
                 self.post(Report::Cleared { gid, attempt });
             }
             Some((gid, Wait::Flush { attempt, token, header })) => {
-                self.applier.reload(gid, header.mark, header.floor)?;
+                self.applier.reload(gid, header.mark, header.floor.max(header.mark.newest))?;
                 self.post(Report::Written { gid, attempt, token, outcome: Ok(Some(header)) });
             }
             None => {

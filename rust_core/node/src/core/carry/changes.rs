@@ -1,0 +1,106 @@
+//! The control plane's commands for backups and change feeds.
+//!
+//! ```text
+//! command                                                result
+//!   now                                                  [timestamp, wall clock in microseconds]
+//!   read, group, read (see `gateway/wire/shards.rs`)     [versions, [next key, resume] | null]
+//!   row, relation, number, timestamp                     the same, for the system row with that key
+//!   size, group, timestamp                               an estimate of its stored bytes
+//!   split, group, timestamp, pieces                      keys that split it evenly
+//!   text, database | null, descriptor, versions          JSON (see `change_text.rs`)
+//! ```
+
+use minicbor::Decoder;
+use minicbor::decode::Error as Wrong;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, GroupId, Timestamp, sqlstate};
+use phantom_mvcc::changes::ChangeRead;
+use phantom_mvcc::key::RelationId;
+use phantom_sql::catalog::Table;
+
+use super::change_text;
+use crate::CHANGES;
+use crate::catalog::{group_of_set, number_key, set_of_group};
+use crate::cbor::Read;
+use crate::control::{encode_bytes, encode_failed, encode_ok};
+use crate::core::NodeCore;
+use crate::gateway::{Owner, wire};
+use crate::leader::work::{ReadKind, ShardRead, ShardWork, Work};
+use crate::runtime::Pool;
+use crate::span::Request;
+
+impl NodeCore {
+    /// Runs one of the commands; the result arrives in `Effects::rows`.
+    pub fn command_changes(&mut self, token: u64, command: &[u8]) {
+        let error = if self.replication.named_by_all() & CHANGES == 0 {
+            let message = "backups and change feeds need a newer release on some member";
+            Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+        } else if let Err(error) = self.start_changes(token, &mut Decoder::new(command)) {
+            Error::new(sqlstate::INVALID_PARAMETER_VALUE, error.to_string())
+        } else {
+            return;
+        };
+        self.pending.rows.push((token, encode_failed(&error)));
+    }
+
+    fn start_changes(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {
+        input.array()?;
+        let (group, work) = match input.str()? {
+            "now" => {
+                self.spans.submit(Owner::Control(token), Request::Snapshot, &self.gateway);
+                return Ok(());
+            }
+            "text" => return self.start_text(token, input),
+            "read" => (self.read_group(input)?, wire::read_changes(input)?),
+            "row" => row_at(input.u64()?, input.u32()?, Timestamp(input.u64()?)),
+            "size" => survey(self.read_group(input)?, input.u64()?, ReadKind::Size),
+            "split" => survey(self.read_group(input)?, input.u64()?, ReadKind::Split(input.u32()?)),
+            name => return Err(Wrong::message(format!("no command {name}"))),
+        };
+        self.give(token, group, Work::Shard(work));
+        Ok(())
+    }
+
+    fn read_group(&self, input: &mut Decoder<'_>) -> Read<GroupId> {
+        let number = input.u32()?;
+        let group = number.checked_sub(1).and_then(|set| self.catalog.group_of(set).ok());
+        group.ok_or_else(|| Wrong::message(format!("no cluster has a group {number}")))
+    }
+
+    fn start_text(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {
+        let catalog = self.catalog.of_database(input.decode()?);
+        let (descriptor, ops) = (input.bytes()?.to_vec(), input.bytes()?.to_vec());
+        let results = self.rendered.clone();
+        let render = move || {
+            let json =
+                Table::decode(&descriptor).and_then(|it| change_text::json(&it, catalog, &ops));
+            let outcome =
+                json.map_or_else(|it| encode_failed(&it), |it| encode_bytes(it.as_bytes()));
+            results.post((token, outcome));
+        };
+        self.runtime.submit(Pool::Sql, Box::new(render));
+        Ok(())
+    }
+
+    /// The result of `now`.
+    pub(super) fn encode_now(&self, at: Timestamp) -> Vec<u8> {
+        encode_ok(|out| out.encode((at.0, self.clock.wall_ns() / 1_000)).map(drop))
+    }
+}
+
+fn row_at(relation: u64, number: u32, to: Timestamp) -> (GroupId, ShardWork) {
+    let (set, relation) = ((relation >> 32) as u32, (relation & u64::from(u32::MAX)) as u32);
+    let key = RelationId { set, number: relation }.key(&number_key(number));
+    let range = (key.clone(), [key, vec![0]].concat());
+    let read =
+        ChangeRead { range, from: None, to, resume: Timestamp::MIN, with_before: false, bytes: 1 };
+    (group_of_set(set), ShardWork::Changes(Box::new(read), false))
+}
+
+fn survey(group: GroupId, at: u64, kind: ReadKind) -> (GroupId, ShardWork) {
+    let first = |set| RelationId { set, number: 0 }.prefix().to_vec();
+    let (set, at) = (set_of_group(group), Timestamp(at));
+    let range = (first(set), first(set + 1));
+    let read = ShardRead { at, snapshot: at, intents: Arc::default(), range, kind };
+    (group, ShardWork::Read(Box::new(read)))
+}

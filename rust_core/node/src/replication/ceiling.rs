@@ -1,0 +1,52 @@
+//! The durable limit of garbage collection, from which a restart learns what may be gone.
+//!
+//! The horizon is only in memory. It never passes the clock's durable bound minus the time for which
+//! versions are kept, and never the *ceiling*, a slot of the log that follows the oldest retention
+//! hold. So the lower of the two is a floor for reads of history after a restart. A node that has
+//! never known a hold has no ceiling, and writes nothing.
+
+use phantom_base::bytes::Reader;
+use phantom_base::{Lsn, Timestamp};
+use phantom_log::{Log, Record};
+
+use super::Replication;
+use super::error::{Error, Result};
+use super::formation::node_slot;
+
+/// The ceiling in the log, and a new one that is not known to be durable yet.
+pub(super) struct Ceiling {
+    durable: Timestamp,
+    pending: Option<(Lsn, Timestamp)>,
+}
+
+impl Ceiling {
+    pub fn read(log: &Log) -> Result<Self> {
+        let stored = log.node_state(node_slot::CEILING).map(|bytes| Reader::new(&bytes).u64());
+        let stored = stored.transpose().map_err(|_| Error::Damaged("the ceiling".into()))?;
+        Ok(Self { durable: stored.map_or(Timestamp::MAX, Timestamp), pending: None })
+    }
+}
+
+impl Replication {
+    /// The timestamp that the horizon must not pass, if versions are kept for `keep_ms`. Right after
+    /// a start, no earlier horizon has passed it either.
+    pub fn collection_limit(&self, keep_ms: u64) -> Timestamp {
+        let Ceiling { durable, pending } = self.ceiling;
+        let by_clock = Timestamp::from_ms(self.stamps.bound().ms().saturating_sub(keep_ms));
+        pending.map_or(durable, |(_, new)| new.min(durable)).min(by_clock)
+    }
+
+    /// Moves the ceiling towards `wanted`, which must not be below the horizon. A higher ceiling takes
+    /// effect with a later call, once it is durable.
+    pub fn move_ceiling(&mut self, wanted: Timestamp) {
+        let Ceiling { durable, pending } = &mut self.ceiling;
+        if let Some((_, new)) = pending.take_if(|(end, _)| *end <= self.log.durable()) {
+            *durable = new;
+        }
+        if pending.is_none() && wanted != *durable {
+            let record = Record::Node { slot: node_slot::CEILING, bytes: &wanted.0.to_le_bytes() };
+            // A log that rejects the record ends the node at the next poll.
+            *pending = self.log.push(&[record]).ok().map(|end| (end, wanted));
+        }
+    }
+}
