@@ -29,6 +29,12 @@ PLACEMENTS = 22
 REBALANCING = 23
 #: The list of nodes, in one row.
 NODE_LIST = 30
+#: Descriptors by OID: those of release 0.1 and their schema keys, and the current ones in group 2.
+FORMER_TABLES = 2
+FORMER_SCHEMA_KEYS = 4
+TABLES = FIRST_SET << 32 | 2
+#: Retention holds by name, in group 2.
+HOLDS = FIRST_SET << 32 | 31
 #: The last report of each link to another cluster, by database and name.
 LINK_REPORTS = 35
 

@@ -9,6 +9,7 @@ _COMMANDS = {name: name for name in ("start", "status", "demo", "cert", "saga")}
     name: f"operate.{name}"
     for name in ("stop", "ha", "node", "shard", "rebalance", "proxy", "decision", "token", "audit")
 }
+_COMMANDS |= {name: f"backups.{name}" for name in ("backup", "restore", "feed", "hold")}
 
 
 class _LazyGroup(click.Group):
@@ -44,6 +45,10 @@ phantomdb proxy haproxy             print an HAProxy configuration
 phantomdb node list                 list the members; also drain or remove one
 phantomdb shard list                list the shards and their leaders
 phantomdb rebalance status          show, plan, start or stop moves of shards
+phantomdb backup create DIR         back up; also follow, list, verify or prune
+phantomdb restore DIR --data NEW    make a node from a backup
+phantomdb feed TABLE                print the changes of tables as JSON lines
+phantomdb hold list                 show what keeps old row versions
 phantomdb stop --address H:P        drain and stop a node
 phantomdb decision list             show cluster events and their causes
 phantomdb token create ROLE         create a token for the admin API

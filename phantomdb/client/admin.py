@@ -45,23 +45,27 @@ class Admin:
         status, text = self.exchange(method, path, body)
         if status < http.client.MULTIPLE_CHOICES:
             return text
+        raise self.refusal(path, status, text)
+
+    def refusal(self, path: str, status: int, text: str) -> PhantomError:
+        """Return the error that a response stands for."""
         try:
             told = json.loads(text)
             message, hint = str(told["error"]), str(told.get("hint", ""))
-        except (ValueError, TypeError, KeyError) as error:
-            raise NotANode(f"{self.address} answers {path} with HTTP status {status}") from error
+        except (ValueError, TypeError, KeyError):
+            return NotANode(f"{self.address} answers {path} with HTTP status {status}")
         if status == http.client.NOT_FOUND:
-            raise Absent(message)
-        raise by_sqlstate(str(told.get("sqlstate", "55000")), message, hint=hint)
+            return Absent(message)
+        return by_sqlstate(str(told.get("sqlstate", "55000")), message, hint=hint)
 
     def exchange(
         self, method: str, path: str, body: Mapping[str, object] | None = None
     ) -> tuple[int, str]:
         """Return status and body. Raises `UsageError`, `Unreachable`, `UnknownOutcome`."""
-        with closing(self._connect()) as connection:
+        with closing(self.connect()) as connection:
             try:
                 sent = None if body is None else json.dumps(body)
-                connection.request(method, path, sent, self._login(connection))
+                connection.request(method, path, sent, self.login(connection))
                 response = connection.getresponse()
                 return response.status, response.read(ANSWER_BYTES_MAX).decode(errors="replace")
             except (OSError, http.client.HTTPException) as error:
@@ -72,7 +76,8 @@ class Admin:
                 hint = "`phantomdb audit` shows whether the action started."
                 raise UnknownOutcome(message, hint=hint) from error
 
-    def _connect(self) -> http.client.HTTPConnection:
+    def connect(self) -> http.client.HTTPConnection:
+        """Open a connection. Raises `UsageError` or `Unreachable`."""
         host, port = self.address.host, self.address.port
         connection = http.client.HTTPConnection(host, port, timeout=self.timeout_s)
         if self.certs is not None:
@@ -90,7 +95,8 @@ class Admin:
             ) from error
         return connection
 
-    def _login(self, connection: http.client.HTTPConnection) -> dict[str, str]:
+    def login(self, connection: http.client.HTTPConnection) -> dict[str, str]:
+        """Return the headers that log in on an open connection. Raises `UsageError`."""
         if not (self.token or self.user):
             return {}
         if self.certs is None and not ip_address(connection.sock.getpeername()[0]).is_loopback:

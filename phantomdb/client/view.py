@@ -107,6 +107,8 @@ class ClusterView:
     scheduled: dict[str, str] = field(default_factory=dict)
     #: The name of the member whose view this is.
     answered_by: str = ""
+    #: The age of the oldest retention hold; 0 without one.
+    hold_age_s: float = 0.0
 
     @property
     def primary(self) -> Member | None:
@@ -124,10 +126,11 @@ class ClusterView:
         return troubled + [f"group {g.id} has no leader" for g in self.groups if g.leader is None]
 
     def notices(self) -> list[str]:
-        """Return sentences about maintenance mode and a scheduled switchover."""
+        """Return sentences about maintenance mode, a scheduled switchover and holds."""
         when = " ".join(f"{word} {value}" for word, value in self.scheduled.items())
         paused = ["Maintenance mode: on"] if self.is_paused else []
-        return paused + ([f"Switchover scheduled {when}"] if when else [])
+        held = [f"Oldest retention hold: {self.hold_age_s:,.0f} s"] if self.hold_age_s else []
+        return paused + ([f"Switchover scheduled {when}"] if when else []) + held
 
     def group(self, number: int) -> Group:
         """Return a group; raises `NoSuchGroup`."""
@@ -249,6 +252,7 @@ def _view(body: bytes) -> ClusterView:
         bool(answer.get("pause")),
         dict(answer.get("scheduled_switchover", {})),
         str(answer.get("answered_by", "")),
+        hold_age_s=float(answer.get("hold_age_s", 0)),
     )
 
 

@@ -63,6 +63,9 @@ class OrphanedSchemas:
         schemas = await node.temporary_schemas()
         given_up = {number for number in away if self._absences.away_s(number) >= GIVEN_UP_S}
         given_up |= {schema.node for schema in schemas if self._is_removed(schema.node)}
+        if len(node.members) == 1:
+            # A restored cluster has the schemas of nodes that were never its members.
+            given_up = {schema.node for schema in schemas}
         if ROWS_GROUP not in node.led():
             given_up = set()
         refusal: PhantomError | None = None

@@ -191,6 +191,7 @@ class NodeHealth:
             self._network(),
             self._configured.known.is_paused,
             self._configured.known.scheduled,
+            hold_age_s=self._node.stats().get("hold_age_ms", 0) / 1_000,
         )
 
     def _member(self, member: Member, seen: Seen, system: GroupStatus | None) -> MemberHealth:

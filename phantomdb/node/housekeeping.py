@@ -51,10 +51,14 @@ class Housekeeper:
             with trio.move_on_after(HOUSEKEEPING_S if self._membership.is_complete else ACQUAINT_S):
                 await self._membership.changed(version)
 
+    async def clear_once(self) -> None:
+        """Try once to drop the orphaned temporary schemas."""
+        await self._tried("drop orphaned temporary schemas", self._orphaned_schemas.drop)
+
     async def clear(self) -> None:
         """Drop orphaned temporary schemas until cancelled."""
         while True:
-            await self._tried("drop orphaned temporary schemas", self._orphaned_schemas.drop)
+            await self.clear_once()
             with trio.move_on_after(HOUSEKEEPING_S):
                 await self._orphaned_schemas.wait()
 

@@ -187,6 +187,9 @@ class Parts:
         arrival = Arrival(self.node, self.membership, self.roster, self.health)
         await arrival.run(nursery, house, self._labels)
         nursery.start_soon(house.run)
+        if self.node.incarnation == 1:
+            # New sessions could otherwise inherit the temporary schemas of a restored backup.
+            await house.clear_once()
         nursery.start_soon(house.clear)
         nursery.start_soon(self._disk_log.run)
         nursery.start_soon(self.switcher.run)

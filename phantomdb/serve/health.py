@@ -88,6 +88,8 @@ class ClusterHealth:
     network: Network
     pause: bool = False
     scheduled_switchover: dict[str, str] = field(default_factory=dict)
+    #: The age of the oldest retention hold; 0 without one.
+    hold_age_s: float = 0.0
 
 
 class Health(Protocol):

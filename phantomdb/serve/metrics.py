@@ -74,6 +74,7 @@ _COUNTERS = {
 #: Metric name to its help text and the core's counter, which is in milliseconds.
 _SECONDS = {
     "uptime_seconds": ("Seconds since the node opened its data directory.", "uptime_ms"),
+    "hold_age_seconds": ("Age of the oldest retention hold; 0 if there is none.", "hold_age_ms"),
     "clock_bound_seconds": ("Upper bound on how far peers' clocks are ahead.", "clock_bound_ms"),
 }
 #: Metric name to its help text, its label, and the prefix of the core's counters.

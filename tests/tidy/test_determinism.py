@@ -35,6 +35,8 @@ BANNED_CALLS = {"open", "input", "hash", "id", "exec", "eval"}
 ALLOWED = {
     "node/world.py": "makes the real world out of what is banned",
     "client": "stands outside of nodes and is none",
+    "backup": "is a program outside of nodes",
+    "feed": "is a library for programs outside of nodes",
     "sagas": "is a library for programs outside of nodes",
     "demo": "is a program, not a node",
     "cli": "is a program, not a node",

@@ -1,13 +1,13 @@
 """Opens a node's data directory, first making it part of a cluster if it is new.
 
 A new directory forms a cluster if the `--join` list names the node itself, or if there is no
-`--join`. Otherwise, or if that list's cluster already exists, it joins. The result is durable
-before any other node relies on it. Formation messages from other nodes are answered throughout, and
-after every restart.
+`--join`. Otherwise, or if that list's cluster already exists, it joins. A restored directory
+always forms a cluster of one. The result is durable before any other node relies on it. Formation
+messages from other nodes are answered throughout, and after every restart.
 """
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -15,7 +15,7 @@ import trio
 
 from phantomdb.base.errors import IdentityTaken, NotFormed, Refused
 from phantomdb.base.settings import NodeSettings
-from phantomdb.base.world import Random
+from phantomdb.base.world import Address, Random
 from phantomdb.cluster.formation import (
     Ask,
     Formation,
@@ -30,6 +30,7 @@ from phantomdb.cluster.joining.joiner import Joiner, has_cluster, probe_all
 from phantomdb.cluster.membership import stored_list
 from phantomdb.cluster.nodes import NodeList, NodeState
 from phantomdb.core import FEATURES, Node, claim
+from phantomdb.core.changes.restorer import RESTORED
 from phantomdb.wire import messages
 from phantomdb.wire.membership import Join
 from phantomdb.wire.messages import Form, MalformedMessage, Message, Probe, Refusal
@@ -70,6 +71,9 @@ class Joining:
             node = self._open_core()
         except NotFormed:
             uuid = claim(self._settings.directory, self._random.randbytes(16))
+            if uuid.startswith(RESTORED):
+                await self._form(replace(own, uuid=uuid), (own.peer,))
+                return await self.join(own)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._discovery.listen)
                 await self._find_cluster(replace(own, uuid=uuid))
@@ -96,7 +100,7 @@ class Joining:
     async def _find_cluster(self, own: Self) -> None:
         if await self._may_form(own):
             with suppress(NotAMember):
-                await self._form(own)
+                await self._form(own, self._settings.join or (own.peer,))
                 return
         await self._join(own)
 
@@ -109,7 +113,7 @@ class Joining:
         # A first node that has lost its disk must not found a rival of the cluster that it began.
         return len(settings.join) > 1 or not await has_cluster(self._discovery, self._ask, own.peer)
 
-    async def _form(self, own: Self) -> None:
+    async def _form(self, own: Self, addresses: Sequence[Address]) -> None:
         def accept(form: Form) -> None:
             nodes = NodeList.founding(form)
             number = next(it.id for it in nodes.entries if it.uuid == own.uuid)
@@ -124,7 +128,7 @@ class Joining:
             )
             logger.info("formed cluster %016x as node %d", cluster_of(form), number)
 
-        members = check_list(self._settings.join or (own.peer,))
+        members = check_list(addresses)
         self._search = Formation(own, members, self._random, accept, self._ask)
         await self._search.run()
 

@@ -35,6 +35,7 @@ from phantomdb.serve.admin.login import (
     is_trusted,
     log_in,
 )
+from phantomdb.serve.changes import routes as changes
 from phantomdb.serve.health import Health
 from phantomdb.sharding.safety import CannotLeave
 
@@ -48,6 +49,7 @@ ROUTES: Routes = (
     | rebalancing.ROUTES
     | regions.ROUTES
 )
+ROUTES |= changes.ROUTES
 #: The time limit of a request: enough to find a leader and switch over on a slow network.
 PATIENCE_S = 30.0
 #: How often a request is retried after a write conflict.

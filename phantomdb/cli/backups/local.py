@@ -1,0 +1,55 @@
+"""The options, output and exit codes of commands that work on a backup folder alone."""
+
+import functools
+import signal
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+
+from phantomdb.base.errors import PhantomError, UsageError
+from phantomdb.cli.output import TerminalOutput
+from phantomdb.node.world import RealWorld
+
+FOLDER = click.argument("path", metavar="DIR", type=click.Path(path_type=Path, file_okay=False))
+_USAGE, _REFUSED, _INTERRUPTED = 2, 3, 130
+
+
+def local(command: Callable[..., None]) -> Callable[..., None]:
+    """Add `--json` and `--no-color` to a command, pass it an output, and report its errors."""
+
+    @click.option("--json", "as_json", is_flag=True, help="Print one JSON object per line.")
+    @click.option("--no-color", is_flag=True, help="Print without colours.")
+    @functools.wraps(command)
+    def run(*, no_color: bool, **own: object) -> None:
+        output = TerminalOutput(RealWorld.make().clock, no_color=no_color)
+        try:
+            command(output, **own)
+        except PhantomError as error:
+            output.fail(PhantomError(f"{error.message} ({error.sqlstate})", hint=error.hint))
+            sys.exit(_USAGE if isinstance(error, UsageError) else _REFUSED)
+        except KeyboardInterrupt:
+            sys.exit(_INTERRUPTED)
+
+    return run
+
+
+def on_sigterm(status: int) -> None:
+    """Have SIGTERM unwind the command, so that it cleans up, and exit with `status`."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(status))
+
+
+@contextmanager
+def progress(output: TerminalOutput, doing: str) -> Iterator[Callable[[int, int], None]]:
+    """Show a progress bar. Yields a function of the bytes done and an estimate of all."""
+    with output.gauge("MiB") as show:
+        yield lambda done, total: show(done >> 20, max(done, total) >> 20, doing)
+
+
+def size(size_bytes: int) -> str:
+    """Return a size as people read it."""
+    if size_bytes < 1 << 20:
+        return f"{size_bytes / (1 << 10):,.1f} KiB"
+    return f"{size_bytes / (1 << 20):,.1f} MiB"

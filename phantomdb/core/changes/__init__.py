@@ -1,0 +1,97 @@
+"""The read of changes, which backups and change feeds share.
+
+A read is served by the group's leader, once no commit at or below its timestamp is outstanding. It
+fails with 72000 if versions may have been collected, and with 0A000 until all members are upgraded.
+The encoding is in `rust_core/node/src/core/carry/changes.rs`.
+"""
+
+import struct
+from dataclasses import dataclass
+from typing import Any, Self
+
+import cbor2
+
+from phantomdb.core.reactor import Reactor
+
+#: The head of a packed version: kind, flags, keyspace, and the lengths of key and value.
+_HEAD = struct.Struct("<BBHII")
+
+
+@dataclass(frozen=True, slots=True)
+class KeyRange:
+    """Whole keys of one group. Earlier pages had the commits of `start` up to `resume`."""
+
+    group: int
+    start: bytes
+    end: bytes
+    resume: int = 0
+
+    @classmethod
+    def of_group(cls, group: int) -> Self:
+        """Return all keys of a group."""
+        return cls(group, struct.pack(">II", group - 1, 0), struct.pack(">II", group, 0))
+
+    @classmethod
+    def of_relation(cls, group: int, number: int) -> Self:
+        """Return the keys of one relation in a group."""
+        start = (group - 1) << 32 | number
+        return cls(group, start.to_bytes(8, "big"), (start + 1).to_bytes(8, "big"))
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """Packed versions, and the keys that remain to be read, if any."""
+
+    versions: bytes
+    rest: KeyRange | None
+
+
+class Changes:
+    """The commands of one node's core."""
+
+    def __init__(self, reactor: Reactor) -> None:
+        self._reactor = reactor
+
+    async def now(self) -> tuple[int, int]:
+        """Return a timestamp above the acknowledged commits, and the wall clock in microseconds."""
+        at, wall_us = await self._ask("now")
+        return at, wall_us
+
+    async def read(
+        self, keys: KeyRange, after: int | None, upto: int, size_bytes: int, *, for_text: bool
+    ) -> Page:
+        """Return the first page of the commits in `(after, upto]`, or of the rows at `upto`.
+
+        A page is either for `text`, or compressed for a backup.
+        """
+        span = [keys.start, keys.end]
+        read = [span, after, upto, keys.resume, for_text, size_bytes, not for_text]
+        versions, following = await self._ask("read", keys.group, read)
+        return Page(
+            versions, following and KeyRange(keys.group, following[0], keys.end, following[1])
+        )
+
+    async def text(self, database: int | None, descriptor: bytes, page: Page) -> bytes:
+        """Return a table's page as JSON. `database` is an OID, or `None` for the first."""
+        return bytes(await self._ask("text", database, descriptor, page.versions))
+
+    async def row_at(self, relation: int, number: int, at: int) -> bytes | None:
+        """Return the system row whose key is `number`, as of a timestamp."""
+        versions, _ = await self._ask("row", relation, number, at)
+        if not versions:
+            return None
+        *_, key_bytes, _ = _HEAD.unpack_from(versions)
+        # A value begins with a byte of flags.
+        return bytes(versions[_HEAD.size + key_bytes + 1 :])
+
+    async def size_bytes(self, group: int, at: int) -> int:
+        """Estimate a group's stored bytes. `at` is a recent timestamp."""
+        return int(await self._ask("size", group, at))
+
+    async def split(self, group: int, at: int, pieces: int) -> list[bytes]:
+        """Return keys that split a group into at most `pieces` ranges of about equal size."""
+        return list(await self._ask("split", group, at, pieces))
+
+    async def _ask(self, *command: object) -> Any:
+        encoded = cbor2.dumps(command)
+        return await self._reactor.ask(lambda token: self._reactor.core.changes(token, encoded))

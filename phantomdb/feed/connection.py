@@ -1,0 +1,151 @@
+"""Requests to a cluster's admin API that survive the loss of a node.
+
+Every request is idempotent, so it is repeated on the other members until one answers. Connections
+are kept open and shared among threads.
+"""
+
+import http.client
+import json
+import threading
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.base.world import Address
+from phantomdb.client import view
+from phantomdb.client.admin import Admin
+from phantomdb.client.view import NotANode, Unreachable
+
+#: Errors that another attempt or another node may not have: no connection, no leader, a conflict,
+#: an unknown outcome, a shutdown, a time limit, and no memory or session.
+TRANSIENT = frozenset({"08001", "57P03", "40001", "40003", "57P01", "57014", "53200", "53300"})
+_RETRY_S = 0.2
+#: The interval between reads of the members' addresses.
+_DISCOVER_S = 10.0
+#: The largest response: the text of several pages with rows of the largest size.
+_BODY_BYTES_MAX = 1 << 30
+
+
+class Gap(PhantomError, sqlstate="72000"):
+    """The cluster no longer has all changes since a timestamp."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reply:
+    """A successful response."""
+
+    body: bytes
+    headers: Mapping[str, str]
+
+
+def _read(response: http.client.HTTPResponse, address: Address) -> Reply:
+    if response.length is None or response.length > _BODY_BYTES_MAX:
+        raise NotANode(f"{address} answers without a plausible length")
+    return Reply(response.read(), {name.lower(): value for name, value in response.getheaders()})
+
+
+class ClusterConnection:
+    """The admin API of one cluster, through whichever member answers."""
+
+    def __init__(self, admin: Admin, patience_s: float, *, discover: bool) -> None:
+        #: The member that answered last.
+        self.admin = admin
+        #: The cluster's id, once a member has answered.
+        self.cluster = ""
+        self._patience_s = patience_s
+        self._first = admin.address
+        self._addresses = [admin.address]
+        self._discover_at = 0.0 if discover else float("inf")
+        self._idle: list[tuple[Address, http.client.HTTPConnection]] = []
+        self._lock = threading.Lock()
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        with self._lock:
+            idle, self._idle = self._idle, []
+        for _, connection in idle:
+            connection.close()
+
+    def json(self, method: str, path: str, body: Mapping[str, object] | None = None) -> Any:
+        """Like `request`, but return the parsed body."""
+        return json.loads(self.request(method, path, body).body)
+
+    def request(self, method: str, path: str, body: Mapping[str, object] | None = None) -> Reply:
+        """Return the response. Raises the node's error, a transient one after the time limit.
+
+        An address that has never answered is not waited for.
+        """
+        deadline = time.monotonic() + self._patience_s
+        while True:
+            admin = self.admin
+            try:
+                reply = self._exchange(admin, method, path, body)
+            except PhantomError as error:
+                is_unknown = not self.cluster and isinstance(error, Unreachable)
+                if error.sqlstate not in TRANSIENT or is_unknown or time.monotonic() >= deadline:
+                    raise
+                self._leave(admin)
+                time.sleep(_RETRY_S)
+            else:
+                self._discover(admin)
+                return reply
+
+    def _leave(self, failed: Admin) -> None:
+        """Go on to the next member, unless another thread has done so."""
+        with self._lock:
+            if self.admin is failed:
+                known = self._addresses
+                at = known.index(failed.address) if failed.address in known else -1
+                self.admin = replace(failed, address=known[(at + 1) % len(known)])
+        self.close()
+
+    def _discover(self, admin: Admin) -> None:
+        if time.monotonic() < self._discover_at:
+            return
+        self._discover_at = time.monotonic() + _DISCOVER_S
+        addresses = [self._first]
+        with suppress(PhantomError):
+            for member in view.read(admin.ask("GET", "/cluster").encode(), admin.address).members:
+                with suppress(ValueError):
+                    addresses.append(member.admin)
+            self._addresses = list(dict.fromkeys(addresses))
+
+    def _take(self, address: Address) -> http.client.HTTPConnection | None:
+        with self._lock:
+            found = next((it for it in self._idle if it[0] == address), None)
+            if found is None:
+                return None
+            self._idle.remove(found)
+            return found[1]
+
+    def _exchange(
+        self, admin: Admin, method: str, path: str, body: Mapping[str, object] | None
+    ) -> Reply:
+        kept = self._take(admin.address)
+        connection = kept or admin.connect()
+        try:
+            own = {"phantom-cluster": self.cluster} if self.cluster else {}
+            sent = None if body is None else json.dumps(body).encode()
+            connection.request(method, path, sent, admin.login(connection) | own)
+            response = connection.getresponse()
+            reply = _read(response, admin.address)
+        except BaseException as error:
+            connection.close()
+            if kept and isinstance(error, ConnectionError):
+                return self._exchange(admin, method, path, body)  # It was closed while idle.
+            if isinstance(error, OSError | http.client.HTTPException):
+                why = error if isinstance(error, OSError) else "the response is not whole HTTP"
+                raise Unreachable(f"{admin.address} has not answered {path}: {why}") from error
+            raise
+        if not response.will_close:
+            with self._lock:
+                self._idle.append((admin.address, connection))
+        self.cluster = self.cluster or reply.headers.get("phantom-cluster", "")
+        if response.status >= http.client.MULTIPLE_CHOICES:
+            raise admin.refusal(path, response.status, reply.body.decode(errors="replace"))
+        if "phantom-cluster" not in reply.headers:
+            raise NotANode(f"{admin.address} does not answer {path} as a node does")
+        return reply

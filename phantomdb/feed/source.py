@@ -1,0 +1,127 @@
+"""`Source`: a cluster whose changes are read."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Self
+
+from phantomdb.client.admin import Absent, Admin
+from phantomdb.feed.connection import ClusterConnection
+from phantomdb.feed.windows import Window
+
+#: A timestamp is milliseconds, shifted by this many bits, plus a counter.
+COUNTER_BITS = 16
+
+
+def timestamp_ms(ts: int) -> int:
+    """Return a timestamp's milliseconds since 1970, by the cluster's clock."""
+    return ts >> COUNTER_BITS
+
+
+@dataclass(frozen=True, slots=True)
+class Hold:
+    """A retention hold: the cluster keeps all row versions from the timestamp `at` on."""
+
+    name: str
+    kind: str
+    detail: str
+    at: int
+    age_s: float
+    expires_in_s: float
+
+
+class Source:
+    """A cluster whose changes are read. Needs `phantom_admin`, and may be shared among threads.
+
+    All methods raise `PhantomError`. They survive lost nodes and elections for `patience_s`, by
+    using the other members' admin addresses, unless `discover` is false.
+    """
+
+    def __init__(
+        self, admin: Admin, database: str = "", patience_s: float = 60.0, *, discover: bool = True
+    ) -> None:
+        """`database` holds the tables; the default is the first one."""
+        self.connection = ClusterConnection(admin, patience_s, discover=discover)
+        self._database = database
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Close the connections. Holds stay."""
+        self.connection.close()
+
+    @property
+    def admin(self) -> Admin:
+        """The member that answered last."""
+        return self.connection.admin
+
+    def now(self) -> int:
+        """Return a timestamp at or above every acknowledged commit."""
+        return int(self.connection.json("GET", "/v1/now")["ts"])
+
+    def cluster_id(self) -> str:
+        """Return the cluster's id. A restored cluster has a new one."""
+        if not self.connection.cluster:
+            self.now()
+        return self.connection.cluster
+
+    def hold(
+        self,
+        name: str,
+        at: int | None = None,
+        *,
+        kind: str = "feed",
+        detail: str = "",
+        ttl_s: float = 86_400,
+    ) -> int:
+        """Take or move a hold, by default at the present, and return its timestamp.
+
+        It expires `ttl_s` after the last call. It cannot bring back versions that are gone.
+        """
+        body = {
+            "name": name,
+            "ts": _text(at),
+            "kind": kind,
+            "detail": detail,
+            "ttl_s": round(ttl_s),
+        }
+        return int(self.connection.json("PUT", "/v1/holds", body)["ts"])
+
+    def release(self, name: str) -> bool:
+        """Release a hold, and return whether it existed."""
+        try:
+            self.connection.request("DELETE", "/v1/holds", {"name": name})
+        except Absent:
+            return False
+        return True
+
+    def holds(self) -> list[Hold]:
+        """Return all holds, oldest first."""
+        return [
+            Hold(
+                it["name"], it["kind"], it["detail"], int(it["ts"]), it["age_s"], it["expires_in_s"]
+            )
+            for it in self.connection.json("GET", "/v1/holds")
+        ]
+
+    def window(self, tables: Sequence[str], after: int | None, upto: int | None = None) -> Window:
+        """Return the commits in `(after, upto]`, or all rows at `upto` if `after` is `None`.
+
+        `tables` are names as in SQL, and `upto` is the present by default. Raises `Gap` if the
+        cluster no longer has all of the changes.
+        """
+        body = {"database": self._database, "tables": list(tables), "from": _text(after)}
+        first = self.connection.json("POST", "/v1/changes", body | {"to": _text(upto)})
+
+        def read(cursor: str) -> Mapping[str, Any]:
+            position = {"to": first["to"], "cursor": cursor}
+            return dict(self.connection.json("POST", "/v1/changes", body | position))
+
+        return Window(after, first, read)
+
+
+def _text(ts: int | None) -> str | None:
+    return None if ts is None else str(ts)

@@ -1,0 +1,247 @@
+"""Backups and restores of one node: chains, times, pruning, and damaged or wrong input."""
+
+import json
+import shutil
+import stat
+from dataclasses import dataclass
+from pathlib import Path
+
+import psycopg
+import pytest
+from click.testing import CliRunner
+from kit.backups import attempt, back_up, restored, run
+from kit.cluster import running_cluster, session, wait_until
+from kit.disks import small_disks
+from kit.members import own_rows
+from kit.rebalancing import wait_moved
+from kit.search import client_of, corpus, load
+from kit.spread import distribute
+
+from phantomdb.backup.chains import shown
+from phantomdb.backup.copying import Copier
+from phantomdb.backup.folder import Folder
+from phantomdb.cli import main
+from phantomdb.client.admin import Admin
+from phantomdb.feed import Source
+
+
+@dataclass
+class Made:
+    """A folder with two full backups and two pieces of changes, and times after each step."""
+
+    folder: Path
+    cluster: str
+    times: list[str]
+
+
+def invoke(*words):
+    """Run a command that needs no cluster, in this process."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("signal.signal", lambda *_: None)
+        return CliRunner().invoke(main, list(map(str, words)), catch_exceptions=False)
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory):
+    home = tmp_path_factory.mktemp("backed-up")
+    with (
+        running_cluster(home, nodes=1) as cluster,
+        session(cluster.nodes[0]) as db,
+        Source(Admin(cluster.nodes[0].admin)) as source,
+    ):
+        db.execute("CREATE TABLE t (k serial PRIMARY KEY, v text)")
+        db.execute("CREATE INDEX ON t (v)")
+        distribute(db, "t", "k", shards=2)
+        db.execute(
+            "CREATE ROLE clerk LOGIN PASSWORD 'secret'; CREATE TEMPORARY TABLE brief (k int)"
+        )
+        copier = Copier(source, Folder.prepare(home / "backups", source.cluster_id()))
+        db.execute("INSERT INTO t (v) VALUES ('full'), ('deleted')")
+        times = [shown(copier.create(lambda *_: None).end)]
+        db.execute("DELETE FROM t WHERE v = 'deleted'; INSERT INTO t (v) VALUES ('before')")
+        times.append(db.execute("SELECT now()").fetchone()[0].isoformat())
+        cluster.nodes[0].watch(0.3)
+        db.execute("UPDATE t SET v = 'spoiled'")
+        list(copier.follow(None, print))
+        copier.create(lambda *_: None)
+        db.execute("INSERT INTO t (v) VALUES ('last')")
+        list(copier.follow(None, print))
+        assert [it.name for it in source.holds()] == [copier.hold_name]
+        return Made(home / "backups", source.cluster_id(), times)
+
+
+@pytest.fixture
+def folder(made, tmp_path):
+    return Path(shutil.copytree(made.folder, tmp_path / "backups"))
+
+
+def values(cluster):
+    with session(cluster.nodes[0]) as db:
+        return [v for (v,) in db.execute("SELECT v FROM t ORDER BY k")]
+
+
+def test_a_restore_has_the_commits_up_to_its_time_and_goes_on_from_there(made, tmp_path):
+    with restored(made.folder, tmp_path, made.times[1]) as cluster:
+        [node] = cluster.nodes
+        assert values(cluster) == ["full", "before"]
+        with session(node) as db, Source(Admin(node.admin)) as source:
+            assert db.execute("SELECT k FROM t WHERE v = 'before'").fetchall() == [(3,)]
+            assert db.execute("INSERT INTO t DEFAULT VALUES RETURNING k > 3").fetchone() == (True,)
+            db.execute("CREATE TABLE u (k int)")
+            distribute(db, "u", "k", shards=3)
+            assert not db.execute("SELECT FROM pg_class WHERE relname = 'brief'").rowcount
+            psycopg.connect(db.info.dsn, user="clerk", password="secret").close()
+            assert (source.holds(), source.cluster_id() == made.cluster) == ([], False)
+        refused = invoke("backup", "create", made.folder, "--address", node.admin)
+        assert (refused.exit_code, made.cluster in refused.output) == (3, True)
+
+
+def test_prune_keeps_the_newest_chain_whole(made, folder, tmp_path):
+    before = sorted(folder.iterdir())
+    assert "full-00000001" in invoke("backup", "prune", folder, "--keep", 1, "--dry-run").output
+    assert sorted(folder.iterdir()) == before
+    pruned = json.loads(invoke("backup", "prune", folder, "--keep", 1, "--json").output)
+    assert pruned["pieces"] == ["full-00000001", "changes-00000001"]
+    assert not any((folder / name).exists() for name in pruned["pieces"])
+    assert invoke("backup", "verify", folder).exit_code == 0
+    assert (
+        json.loads(invoke("backup", "list", folder, "--json").output)["backup"] == "full-00000002"
+    )
+    assert (
+        invoke("restore", folder, "--data", tmp_path / "old", "--at", made.times[0]).exit_code == 2
+    )
+    with restored(folder, tmp_path) as cluster:
+        assert values(cluster) == ["spoiled", "spoiled", "last"]
+
+
+def test_prune_deletes_nothing_if_what_stays_is_damaged(folder):
+    next((folder / "full-00000002").glob("*.data")).unlink()
+    assert invoke("backup", "prune", folder, "--keep", 1).exit_code == 3
+    assert (folder / "full-00000001").exists()
+
+
+def flipped(data: bytes, at: int) -> bytes:
+    return data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
+
+
+def test_every_missing_cut_or_changed_file_is_named_and_refused(folder, tmp_path):
+    paths = [it for it in folder.rglob("*") if it.suffix in (".json", ".data")]
+    assert len(paths) > 10
+    for path in paths:
+        whole = path.read_bytes()
+        damages = [flipped(whole, at) for at in (0, 9, len(whole) // 2, len(whole) - 1)]
+        for damaged in (None, b"", whole[:-1], whole + b"\n", *damages):
+            path.unlink() if damaged is None else path.write_bytes(damaged)
+            commands = [("backup", "verify", folder)]
+            if "00000001" not in path.parent.name:
+                commands.append(("restore", folder, "--data", tmp_path / "new"))
+            for command in commands:
+                done = invoke(*command)
+                assert (done.exit_code, str(path) in done.output) == (3, True), done.output
+            assert not (tmp_path / "new").exists()
+        path.write_bytes(whole)
+
+
+def test_an_earlier_time_is_restored_in_spite_of_later_damage(made, folder, tmp_path):
+    shutil.rmtree(folder / "changes-00000002")
+    assert (
+        invoke("restore", folder, "--data", tmp_path / "new", "--at", made.times[1]).exit_code == 0
+    )
+
+
+def test_a_piece_of_another_name_is_refused(folder):
+    shutil.copytree(folder / "changes-00000001", folder / "changes-00000002", dirs_exist_ok=True)
+    assert "belongs to another backup" in invoke("backup", "verify", folder).output
+
+
+@pytest.mark.parametrize("name", ["backup.json", "full-00000002/manifest.json"])
+def test_a_newer_format_is_refused_as_such(folder, tmp_path, name):
+    (folder / name).write_text(json.dumps(json.loads((folder / name).read_text()) | {"format": 2}))
+    done = invoke("restore", folder, "--data", tmp_path / "new")
+    assert (done.exit_code, f"{name} has the newer format 2" in done.output) == (3, True)
+
+
+@pytest.mark.parametrize("at", ["2001-01-01T00:00Z", "2999-01-01", "1" * 17, "yesterday", ""])
+def test_a_time_outside_the_chain_is_refused(made, tmp_path, at):
+    done = invoke("restore", made.folder, "--data", tmp_path / "new", "--at", at)
+    assert (done.exit_code, (tmp_path / "new").exists()) == (2, False)
+    assert made.times[0] in done.output or "not a valid time" in done.output
+
+
+def test_a_folder_that_is_not_empty_is_left_alone(made, sharding_node, tmp_path):
+    (tmp_path / "precious").write_text("mine")
+    for command in (
+        ("restore", made.folder, "--data", tmp_path),
+        ("backup", "create", tmp_path, "--address", sharding_node.admin),
+    ):
+        done = invoke(*command)
+        assert (done.exit_code, "is not empty" in done.output) == (2, True)
+    assert "has no backup" in invoke("backup", "list", tmp_path).output
+    assert [it.name for it in tmp_path.iterdir()] == ["precious"]
+
+
+def test_only_the_owner_can_read_a_backup(made):
+    paths = [made.folder, *made.folder.rglob("*")]
+    assert {stat.S_IMODE(it.stat().st_mode) for it in paths} == {0o600, 0o700}
+
+
+@pytest.mark.slow
+def test_nodes_that_join_a_restored_one_get_all_rows(made, tmp_path):
+    with restored(made.folder, tmp_path) as cluster:
+        first, second, third = cluster.nodes[0], cluster.add(), cluster.add()
+        wait_moved(first, [first, second, third])
+        for node in (second, third):
+            wait_until(
+                node,
+                "it has the rows",
+                lambda at=node: own_rows(at, "SELECT count(*) FROM t") == [(3,)],
+            )
+        first.kill()
+        with session(second) as db:
+            wait_until(
+                second,
+                "a leader is elected",
+                lambda: run("hold", "list", "--address", second.admin) == [],
+            )
+            assert db.execute("SELECT count(*) FROM t").fetchone() == (3,)
+
+
+@pytest.mark.slow
+def test_a_search_index_is_rebuilt_from_the_restored_rows(tmp_path):
+    query = {"match": {"title": "redfox"}}
+    with running_cluster(tmp_path / "old", nodes=1, serves_search=True) as cluster:
+        with client_of(*cluster.nodes) as client:
+            name = load(client, corpus(200), shards=2, replicas=0)
+            wanted = client.count(index=name, query=query)["count"]
+        back_up(cluster.nodes[0], tmp_path / "backups")
+    with (
+        restored(tmp_path / "backups", tmp_path / "new", serves_search=True) as cluster,
+        client_of(*cluster.nodes) as client,
+    ):
+        assert client.count(index=name, query=query)["count"] == wanted > 0
+
+
+@pytest.mark.slow
+def test_a_full_disk_leaves_the_earlier_backups_whole(tmp_path):
+    with (
+        small_disks(tmp_path, ["target"]) as disks,
+        running_cluster(tmp_path / "old", nodes=1) as cluster,
+        session(cluster.nodes[0]) as db,
+    ):
+        [node], disk, folder = cluster.nodes, disks["target"], tmp_path / "target" / "backups"
+        db.execute("CREATE TABLE t AS SELECT 0 AS k, 'first' AS v")
+        back_up(node, folder)
+        db.execute("INSERT INTO t SELECT n, gen_random_uuid() FROM generate_series(1, 20000) n")
+        for leave in (200 << 10, 0):
+            disk.fill(leave=leave)
+            for command in (("create",), ("follow", "--once")):
+                done = attempt("backup", *command, folder, "--address", node.admin)
+                assert (done.returncode, "53100" in done.stderr) == (3, True), done.stderr
+            assert [it.name for it in folder.glob("*-*")] == ["full-00000001"]
+            assert run("backup", "verify", folder)[0]["whole"]
+        done = attempt("restore", folder, "--data", tmp_path / "target" / "new")
+        assert (done.returncode, (tmp_path / "target" / "new").exists()) == (3, False), done.stderr
+        disk.empty()
+        back_up(node, folder, "follow")
+        with restored(folder, tmp_path / "new") as copy:
+            assert len(values(copy)) == 20_001

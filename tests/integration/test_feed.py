@@ -1,0 +1,236 @@
+"""The change feed on one node: what a window contains, resets, holds, and bad input."""
+
+import json
+import os
+
+import psycopg
+import pytest
+from kit.backups import apply_lines, attempt, rows_of, run
+from kit.certified import certified_cluster, made_certificates
+from kit.cluster import session
+from kit.spread import distribute
+
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.client.admin import Admin
+from phantomdb.feed import Gap, Source
+from phantomdb.feed.lines import lines
+
+
+@pytest.fixture
+def db(sharding_node):
+    with session(sharding_node) as db:
+        db.execute("CREATE SCHEMA fed")
+        db.execute("CREATE TABLE fed.t (k int PRIMARY KEY, v text)")
+        yield db
+        db.execute("DROP SCHEMA fed CASCADE")
+
+
+@pytest.fixture
+def source(sharding_node):
+    with Source(Admin(sharding_node.admin)) as source:
+        yield source
+
+
+def printed(window):
+    return [json.loads(line) for line in lines(window)]
+
+
+def changes(source, after, upto=None):
+    found = source.window(["fed.t"], after, upto).changes()
+    return sorted(found, key=lambda it: (it.ts, int(it.key["k"])))
+
+
+def test_a_window_has_every_version_with_the_row_before_it(db, source):
+    distribute(db, "fed.t", "k", shards=4)
+    db.execute("INSERT INTO fed.t VALUES (1, 'old')")
+    start = source.now()
+    db.execute("UPDATE fed.t SET v = NULL")
+    db.execute("UPDATE fed.t SET v = v")
+    middle = source.now()
+    db.execute("BEGIN; INSERT INTO fed.t VALUES (7, 'never'); ROLLBACK")
+    db.execute(
+        "BEGIN; INSERT INTO fed.t VALUES (8, 'brief'); DELETE FROM fed.t WHERE k = 8; COMMIT"
+    )
+    db.execute("BEGIN; DELETE FROM fed.t; INSERT INTO fed.t VALUES (2, 'a'), (3, 'b'); COMMIT")
+    found = changes(source, start)
+    old, empty = {"k": "1", "v": "old"}, {"k": "1", "v": None}
+    assert [(it.before, it.after) for it in found] == [
+        (old, empty),
+        (empty, empty),
+        (empty, None),
+        (None, {"k": "2", "v": "a"}),
+        (None, {"k": "3", "v": "b"}),
+    ]
+    assert len({it.ts for it in found[2:]}) == 1, "a transaction has one timestamp in all shards"
+    assert changes(source, start, middle) + changes(source, middle) == found
+    assert [it.after for it in changes(source, None, start)] == [old]
+
+
+def test_a_large_transaction_appears_whole_at_its_commit(db, source):
+    start = source.now()
+    with db.transaction():
+        db.execute("INSERT INTO fed.t SELECT n, repeat('x', 10000) FROM generate_series(1, 300) n")
+        db.execute("UPDATE fed.t SET v = 'last' WHERE k = 1")
+        open_at = source.now()
+        assert changes(source, start, open_at) == []
+    found = changes(source, open_at)
+    assert [int(it.key["k"]) for it in found] == list(range(1, 301))
+    assert {(it.before, it.ts > open_at) for it in found} == {(None, True)}
+    assert (found[0].after["v"], len({it.ts for it in found})) == ("last", 1)
+    assert changes(source, start, open_at) == []
+
+
+def test_the_versions_of_one_key_may_fill_many_pages(db, source):
+    start = source.now()
+    for number in range(12):
+        row = f"(1, repeat('{number % 10}', 100000))"
+        db.execute(f"INSERT INTO fed.t VALUES {row} ON CONFLICT (k) DO UPDATE SET v = excluded.v")
+    found = printed(source.window(["fed.t"], start))
+    assert [it["after"]["v"][0] for it in found[:-1]] == list("012345678901")
+    assert rows_of(apply_lines(found), "fed.t") == db.execute("TABLE fed.t").fetchall()
+
+
+def test_values_are_the_text_that_sql_gives(db, source):
+    db.execute("CREATE TYPE fed.mood AS ENUM ('sad', 'glad')")
+    values = [
+        "true",
+        "1.5::float8",
+        "'NaN'::float4",
+        "12345678901234567890.10",
+        "E'\"\\\\\\n\\x01é'::text",
+        "'\\x00ff'::bytea",
+        "'2030-01-31 04:00+01'::timestamptz",
+        "'{\"a\": [null]}'::jsonb",
+        "'{1,NULL}'::int[]",
+        "'glad'::fed.mood",
+    ]
+    listed = ", ".join(f"{value} AS c{at}" for at, value in enumerate(values))
+    db.execute(f"CREATE TABLE fed.typed AS SELECT 0 AS gone, {listed}")
+    db.execute("ALTER TABLE fed.typed DROP COLUMN gone")
+    result = db.execute("TABLE fed.typed").pgresult
+    texts = [result.get_value(0, at).decode() for at in range(len(values))]
+    window = source.window(["fed.typed"], None)
+    [change] = window.changes()
+    assert (list(change.after.values()), list(change.key)) == (texts, ["rowid"])
+    assert list(printed(window)[0]["after"].values()) == [True, 1.5, *texts[2:]]
+
+
+@pytest.mark.parametrize(
+    ("statement", "is_reset"),
+    [
+        ("TRUNCATE fed.t", True),
+        ("ALTER TABLE fed.t ALTER k TYPE bigint", True),
+        ("ALTER TABLE fed.t ADD n int DEFAULT 5", True),
+        ("SELECT create_distributed_table('fed.t', 'k', shard_count => 4)", True),
+        ("DROP TABLE fed.t; CREATE TABLE fed.t (k int PRIMARY KEY, v text)", True),
+        ("CREATE INDEX ON fed.t (v)", False),
+    ],
+)
+def test_a_change_that_leaves_no_versions_resets_the_table(db, source, statement, is_reset):
+    db.execute("INSERT INTO fed.t VALUES (1, 'a'), (2, 'b')")
+    first = source.window(["fed.t"], None)
+    db.execute(statement)
+    db.execute("INSERT INTO fed.t VALUES (3, 'c')")
+    second = source.window(["fed.t"], first.upto)
+    assert second.tables[0].is_reset == is_reset
+    copy = apply_lines(printed(first) + printed(second))
+    assert rows_of(copy, "fed.t") == sorted(db.execute("TABLE fed.t"))
+
+
+def test_the_command_resumes_after_a_mark_and_leaves_a_hold(sharding_node, db, source):
+    db.execute("INSERT INTO fed.t VALUES (1, 'a')")
+    feed = ("feed", "fed.t", "--address", sharding_node.admin, "--once", "--name", "mine")
+    row, mark = run(*feed)
+    after = {"k": 1, "v": "a"}
+    assert row == {
+        "table": "fed.t",
+        "key": {"k": 1},
+        "before": None,
+        "after": after,
+        "ts": row["ts"],
+    }
+    db.execute("DELETE FROM fed.t")
+    assert [it.get("before") for it in run(*feed, "--from", mark["resolved"])] == [after, None]
+    [hold] = [it for it in source.holds() if it.name == "mine"]
+    assert (hold.kind, hold.at, hold.detail) == ("feed", int(mark["resolved"]), "fed.t")
+    assert (source.release("mine"), source.release("mine")) == (True, False)
+
+
+def test_tables_of_another_database_are_read_there(sharding_node, db):
+    db.execute("CREATE DATABASE fed")
+    try:
+        with psycopg.connect(db.info.dsn, dbname="fed", autocommit=True) as other:
+            other.execute("CREATE TYPE m AS ENUM ('x'); CREATE TABLE \"T t\" AS SELECT 'x'::m AS v")
+        with Source(Admin(sharding_node.admin), "fed") as source:
+            assert [it.after for it in source.window(['"T t"'], None).changes()] == [{"v": "x"}]
+    finally:
+        db.execute("DROP DATABASE fed WITH (FORCE)")
+
+
+@pytest.mark.parametrize(
+    ("body", "sqlstate"),
+    [
+        ({"tables": ["missing"]}, "42P01"),
+        ({"tables": ["fed.t; DROP TABLE fed.t"]}, "42602"),
+        ({"tables": ["fed.t_pkey"]}, "42P01"),
+        ({"tables": ["pg_class"]}, "42P01"),
+        ({"tables": ["fed.v"]}, "42809"),
+        ({"tables": []}, "22023"),
+        ({"tables": [1]}, "22023"),
+        ({"tables": ["fed.t"], "database": "missing"}, "3D000"),
+        ({"tables": ["fed.t"], "from": "soon"}, "22023"),
+        ({"tables": ["fed.t"], "from": "9" * 18}, "22023"),
+        ({"tables": ["fed.t"], "from": "5", "to": "4"}, "22023"),
+        ({"tables": ["fed.t"], "cursor": "1:2:3:4"}, "22023"),
+    ],
+)
+def test_a_bad_request_is_refused(sharding_node, db, body, sqlstate):
+    db.execute("CREATE VIEW fed.v AS TABLE fed.t")
+    status, text = Admin(sharding_node.admin).exchange("POST", "/v1/changes", body)
+    assert (status, json.loads(text)["sqlstate"]) == (400, sqlstate), text
+
+
+def test_a_client_does_not_continue_in_another_cluster(source):
+    source.connection.cluster = "0" * 16
+    with pytest.raises(Refused, match="not to cluster 0000"):
+        source.now()
+
+
+def test_only_administrators_read_changes(sharding_node, db):
+    db.execute("CREATE ROLE watcher LOGIN PASSWORD 'secret'")
+    db.execute("CREATE ROLE phantom_monitor ROLE watcher")
+    try:
+        with Source(Admin(sharding_node.admin, user="watcher", password="secret")) as source:
+            source.holds()
+            for act in (lambda: source.window(["fed.t"], None), lambda: source.hold("x")):
+                with pytest.raises(PhantomError, match="phantom_admin"):
+                    act()
+    finally:
+        db.execute("DROP ROLE watcher, phantom_monitor")
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("db")
+def test_a_start_before_the_oldest_version_is_a_gap(sharding_node, source):
+    sharding_node.watch(16)  # The horizon first moves within two rounds of collection.
+    with pytest.raises(Gap):
+        source.window(["fed.t"], 1)
+    done = attempt("feed", "fed.t", "--address", sharding_node.admin, "--from", "1")
+    assert (done.returncode, done.stdout, "72000" in done.stderr) == (3, "", True)
+
+
+@pytest.mark.slow
+def test_backups_and_feeds_log_in_over_tls(tmp_path):
+    made = made_certificates(tmp_path / "certificates")
+    with certified_cluster(tmp_path, made) as [node]:
+        words = made.client("postgres")
+        certs = tmp_path / "certificates" / "client-postgres-0"
+        with psycopg.connect(host="localhost", port=node.pg.port, **words) as db:
+            db.execute("CREATE TABLE t AS SELECT 1 AS k")
+            db.execute("CREATE ROLE keeper SUPERUSER LOGIN PASSWORD 'secret'")
+        remote = ("--address", node.admin, "--certs", certs)
+        assert run("feed", "t", "--once", *remote)[0]["after"] == {"k": 1}
+        (certs / "client.crt").unlink()
+        create = ("backup", "create", tmp_path / "backups", *remote, "--user", "keeper")
+        assert "28P01" in attempt(*create, env=os.environ | {"PHANTOMDB_PASSWORD": "wrong"}).stderr
+        assert run(*create, env=os.environ | {"PHANTOMDB_PASSWORD": "secret"})[0]["bytes"]
