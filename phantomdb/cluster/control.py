@@ -15,7 +15,7 @@ from phantomdb.consensus.snapshots import Snapshots
 from phantomdb.core.events import ControlReceived
 from phantomdb.wire import messages
 from phantomdb.wire.cache import CacheAnswer, CacheRequest
-from phantomdb.wire.catalog import CatalogApplied, CatalogWanted
+from phantomdb.wire.catalog import CatalogApplied, CatalogMessage, CatalogWanted
 from phantomdb.wire.membership import NodeListUpdate
 from phantomdb.wire.messages import DiskReport, GroupReport, HandOver, MalformedMessage, NodeReport
 from phantomdb.wire.search import SearchPart
@@ -45,9 +45,7 @@ class Control:
         self._disks = disks
         #: Set on a node with a Redis listener.
         self.on_cache_message: Callable[[int, CacheRequest | CacheAnswer], None] = lambda *_: None
-        self.on_catalog_message: Callable[[int, CatalogWanted | CatalogApplied], None] = lambda *_: (
-            None
-        )
+        self.on_catalog_message: Callable[[int, CatalogMessage], None] = lambda *_: None
         self.on_search_message: Callable[[int, SearchPart], None] = lambda *_: None
 
     def received(self, event: ControlReceived) -> None:

@@ -15,7 +15,7 @@ from phantomdb.base.errors import PhantomError, Remark
 from phantomdb.catalog.keys import ROWS_GROUP
 from phantomdb.core import Node
 from phantomdb.wire import messages
-from phantomdb.wire.catalog import CatalogApplied, CatalogWanted
+from phantomdb.wire.catalog import CatalogApplied, CatalogMessage, CatalogWanted
 
 #: How long a commit waits for a node that is linked but does not answer.
 WAIT_S = 3.0
@@ -54,7 +54,7 @@ class PrefixBarrier:
         late = sorted(round_.missing.intersection(self._linked()))
         self._node.answer_call(session, event, [], [_warning(peer) for peer in late])
 
-    def on_message(self, peer: int, message: CatalogWanted | CatalogApplied) -> None:
+    def on_message(self, peer: int, message: CatalogMessage) -> None:
         """Handle a peer's message; nothing here waits."""
         if isinstance(message, CatalogWanted):
             self._nursery.start_soon(self._apply, peer, message.token)

@@ -18,3 +18,6 @@ class CatalogApplied(Message):
     """Answers the `CatalogWanted` with the same token."""
 
     token: int
+
+
+CatalogMessage = CatalogWanted | CatalogApplied
