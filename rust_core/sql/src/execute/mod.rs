@@ -152,6 +152,18 @@ pub enum Fetch {
 pub trait RowSource: Send {
     /// The next row.
     fn next(&mut self) -> Result<Option<ScannedRow<'_>>>;
+
+    /// Passes rows to `take` until it returns false. Returns whether the rows ended first.
+    ///
+    /// This is faster than `next`, whose result each layer of sources copies.
+    fn visit(&mut self, take: &mut dyn FnMut(&ScannedRow<'_>) -> bool) -> Result<bool> {
+        while let Some(row) = self.next()? {
+            if !take(&row) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
 }
 
 /// A row that a scan came to.

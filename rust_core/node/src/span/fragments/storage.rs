@@ -180,4 +180,14 @@ impl RowSource for Concatenated {
         }
         Ok(None)
     }
+
+    fn visit(&mut self, take: &mut dyn FnMut(&ScannedRow<'_>) -> bool) -> Result<bool> {
+        for source in self.sources.iter_mut().skip(self.at) {
+            if !source.visit(take)? {
+                return Ok(false);
+            }
+            self.at += 1;
+        }
+        Ok(true)
+    }
 }

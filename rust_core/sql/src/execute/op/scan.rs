@@ -166,14 +166,11 @@ impl Scan {
     fn drain(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let source = self.source.as_mut().expect("it was opened");
         let keep = self.parts.with_identity;
-        while let Some(row) = source.next()? {
+        source.visit(&mut |row| {
             let bytes = if self.reads_columns { row.bytes } else { &[] };
             self.raw.push(bytes, keep.then_some((row.key, row.version)));
-            if !self.raw.has_room(self.batch_rows) || cx.take(1) == 0 {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+            self.raw.has_room(self.batch_rows) && cx.take(1) != 0
+        })
     }
 
     /// The raw rows that pass the filters and conditions, decoded.
