@@ -84,10 +84,12 @@ class ClusterConnection:
             try:
                 reply = self._exchange(admin, method, path, body)
             except PhantomError as error:
-                is_unknown = not self.cluster and isinstance(error, Unreachable)
-                if error.sqlstate not in TRANSIENT or is_unknown or time.monotonic() >= deadline:
+                if error.sqlstate not in TRANSIENT:
                     raise
                 self._leave(admin)
+                is_unknown = not self.cluster and isinstance(error, Unreachable)
+                if is_unknown or time.monotonic() >= deadline:
+                    raise
                 time.sleep(_RETRY_S)
             else:
                 self._discover(admin)
