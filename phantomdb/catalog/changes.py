@@ -249,8 +249,8 @@ Change = (
     | enumerations.AlterType
     | enumerations.DropTypes
     | distribution.Distribute
-    | extension.CreateCitus
-    | extension.DropCitus
+    | extension.CreateExtension
+    | extension.DropExtension
 )
 
 

@@ -1,1 +1,1 @@
-"""Distributed and reference tables, and the extension `citus`."""
+"""Distributed and reference tables, and extensions."""

@@ -1,7 +1,7 @@
-"""CREATE and DROP EXTENSION citus.
+"""CREATE and DROP EXTENSION.
 
-The extension's functions and views are built in. Creating it only records it, as a schema with a
-reserved name, which `pg_extension` then shows.
+An extension's types, functions and views are built in. Creating it only records it, as a schema
+with a reserved name, which `pg_extension` then shows.
 """
 
 from collections.abc import Sequence
@@ -15,11 +15,12 @@ from phantomdb.catalog.descriptors import Descriptor, Namespace
 
 
 @dataclass(frozen=True, slots=True)
-class CreateCitus:
-    """CREATE EXTENSION citus; `there` is its schema, if that exists."""
+class CreateExtension:
+    """CREATE EXTENSION; `there` is its schema, if that exists."""
 
     numbers_wanted: ClassVar[int] = 1
 
+    name: str
     schema: str
     if_not_exists: bool
     there: Namespace | None
@@ -29,18 +30,19 @@ class CreateCitus:
         if self.there is None:
             [oid] = numbers
             return Decision({oid: Namespace(oid, 1, self.schema)})
-        message = 'extension "citus" already exists'
+        message = f'extension "{self.name}" already exists'
         if not self.if_not_exists:
             raise DuplicateObject(message)
         return Decision(remarks=(Remark(DuplicateObject.sqlstate, f"{message}, skipping"),))
 
 
 @dataclass(frozen=True, slots=True)
-class DropCitus:
-    """DROP EXTENSION citus; `dependent` names a table that needs it."""
+class DropExtension:
+    """DROP EXTENSION; `dependent` names a table that needs it."""
 
     numbers_wanted: ClassVar[int] = 0
 
+    name: str
     if_exists: bool
     dependent: str | None
     there: Namespace | None
@@ -49,27 +51,28 @@ class DropCitus:
         """Remove the schema. Raises `UndefinedObject` or `StillDependedOn`."""
         assert not numbers
         if self.there is None:
-            message = 'extension "citus" does not exist'
+            message = f'extension "{self.name}" does not exist'
             if not self.if_exists:
                 raise UndefinedObject(message)
             return Decision(remarks=(skipped(message),))
         if self.dependent is not None:
+            undo = "call undistribute_table() on them" if self.name == "citus" else "their columns"
             raise StillDependedOn(
-                "cannot drop extension citus because other objects depend on it",
-                detail=f"table {self.dependent} depends on extension citus",
-                hint="Drop such tables, or call undistribute_table() on them.",
+                f"cannot drop extension {self.name} because other objects depend on it",
+                detail=f"table {self.dependent} depends on extension {self.name}",
+                hint=f"Drop such tables, or {undo}.",
             )
         return Decision({self.there.oid: None})
 
 
 def decode(
     kind: str, fields: Sequence[Any], found: Sequence[Descriptor | None]
-) -> CreateCitus | DropCitus | None:
-    """Read a change of the extension; `None` for any other change."""
+) -> CreateExtension | DropExtension | None:
+    """Read a change of an extension; `None` for any other change."""
     there = next((it for it in found if isinstance(it, Namespace)), None)
     match kind, *fields:
-        case "create_citus", schema, if_not_exists:
-            return CreateCitus(schema, if_not_exists, there)
-        case "drop_citus", if_exists, dependent:
-            return DropCitus(if_exists, dependent, there)
+        case "create_extension", name, schema, if_not_exists:
+            return CreateExtension(name, schema, if_not_exists, there)
+        case "drop_extension", name, if_exists, dependent:
+            return DropExtension(name, if_exists, dependent, there)
     return None

@@ -20,6 +20,7 @@
 //! numerics  count i64 | sum, as in rows                         (types: numeric/binary)
 //! floats    count i64 | flags u8 | first u8 | limb i64 ..       flags: 1 NaN, 2 Infinity,
 //!                                                               4 -Infinity, 8 not only -0
+//! vectors   length u32 | as floats, a dimension
 //! lengths   count i64 | months i64 | days i64 | microseconds i128
 //! extremes  nothing, or the value as the one column of a row    (types: codec/row)
 //! booleans  nothing, or u8
@@ -41,6 +42,7 @@ mod pieces;
 mod registry;
 mod states;
 mod sums;
+mod vectors;
 
 pub use exact::ExactSum;
 pub use registry::{AGGREGATES, Aggregate, Function, aggregate, aggregates_named};

@@ -25,6 +25,10 @@ pub enum Function {
     SumLengths,
     /// `avg(interval)`
     AverageLengths,
+    /// `sum(vector)`
+    SumVectors,
+    /// `avg(vector)`
+    AverageVectors,
     /// The least value.
     Min,
     /// The greatest value.
@@ -168,6 +172,8 @@ pub static AGGREGATES: &[Aggregate] = &[
     row(6164, "bit_xor", &[T::INT2], (T::INT2, F::BitXor)),
     row(6165, "bit_xor", &[T::INT4], (T::INT4, F::BitXor)),
     row(6166, "bit_xor", &[T::INT8], (T::INT8, F::BitXor)),
+    row(9440, "avg", &[T::VECTOR], (T::VECTOR, F::AverageVectors)),
+    row(9441, "sum", &[T::VECTOR], (T::VECTOR, F::SumVectors)),
 ];
 
 /// The aggregate with this OID.

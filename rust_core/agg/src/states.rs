@@ -9,6 +9,7 @@ use crate::lists::List;
 use crate::pieces::Pieces;
 use crate::registry::{Aggregate, Function};
 use crate::sums::{FloatSum, IntegerSum, LengthSum, NumericSum};
+use crate::vectors::VectorSum;
 
 /// The number of the format of serialized states, their first byte.
 pub const STATE_FORMAT: u8 = 1;
@@ -40,6 +41,7 @@ enum Vectors {
     Numerics(Vec<NumericSum>),
     Floats(Vec<FloatSum>),
     Lengths(Vec<LengthSum>),
+    Dimensions(Vec<VectorSum>),
     Extremes(Vec<Datum>),
     Booleans(Vec<Option<bool>>),
     Bits(Vec<Option<i64>>),
@@ -72,6 +74,7 @@ impl States {
             Function::SumNumerics | Function::AverageNumerics => Vectors::Numerics(Vec::new()),
             Function::SumFloats | Function::AverageFloats => Vectors::Floats(Vec::new()),
             Function::SumLengths | Function::AverageLengths => Vectors::Lengths(Vec::new()),
+            Function::SumVectors | Function::AverageVectors => Vectors::Dimensions(Vec::new()),
             Function::Min | Function::Max => Vectors::Extremes(Vec::new()),
             Function::All | Function::Any => Vectors::Booleans(Vec::new()),
             Function::BitAnd | Function::BitOr | Function::BitXor => Vectors::Bits(Vec::new()),
@@ -112,6 +115,7 @@ impl States {
             Vectors::Numerics(states) => states.len(),
             Vectors::Floats(states) => states.len(),
             Vectors::Lengths(states) => states.len(),
+            Vectors::Dimensions(states) => states.len(),
             Vectors::Extremes(states) => states.len(),
             Vectors::Booleans(states) => states.len(),
             Vectors::Bits(states) => states.len(),
@@ -131,6 +135,7 @@ impl States {
             }
             Vectors::Floats(states) => states.resize(groups, FloatSum::default()),
             Vectors::Lengths(states) => states.resize(groups, LengthSum::default()),
+            Vectors::Dimensions(states) => states.resize(groups, VectorSum::default()),
             Vectors::Extremes(states) => states.resize(groups, Datum::Null),
             Vectors::Booleans(states) => states.resize(groups, None),
             Vectors::Bits(states) => states.resize(groups, None),
@@ -162,6 +167,15 @@ impl States {
         let function = self.aggregate.function;
         if function.shows_order() {
             return self.list(groups, arguments, selection, format);
+        }
+        if let (Vectors::Dimensions(states), Values::Vector(values)) =
+            (&mut self.vectors, column.values())
+        {
+            for (at, row) in selection.iter().enumerate().filter(|(_, row)| !column.is_null(*row)) {
+                self.heap_bytes += states[groups.at(at)]
+                    .add(&values[row], function == Function::AverageVectors)?;
+            }
+            return Ok(());
         }
         let (greater, all) = (function == Function::Max, function == Function::All);
         let heap_bytes = &mut self.heap_bytes;
@@ -274,6 +288,10 @@ impl States {
                 to.days = to.days.checked_add(from.days).ok_or_else(too_large)?;
                 to.micros = to.micros.checked_add(from.micros).ok_or_else(too_large)?;
             }
+            (Vectors::Dimensions(to), Vectors::Dimensions(from)) => {
+                let is_average = self.aggregate.function == Function::AverageVectors;
+                self.heap_bytes += to[group].merge(&from[other_group], is_average)?;
+            }
             (Vectors::Extremes(to), Vectors::Extremes(from)) => {
                 let from = (&from[other_group]).into();
                 keep_extreme(&mut to[group], from, greater, &mut self.heap_bytes);
@@ -312,6 +330,7 @@ impl States {
                 states[group].sum.write_stored(out);
             }
             Vectors::Floats(states) => states[group].write(out),
+            Vectors::Dimensions(states) => states[group].write(out),
             Vectors::Lengths(states) => {
                 out.extend_from_slice(&states[group].count.to_le_bytes());
                 out.extend_from_slice(&states[group].months.to_le_bytes());
@@ -369,6 +388,7 @@ impl States {
                 | Function::AverageNumerics
                 | Function::AverageFloats
                 | Function::AverageLengths
+                | Function::AverageVectors
         );
         match &self.vectors {
             Vectors::Counts(states) => Ok(Datum::Int8(states[group])),
@@ -376,6 +396,7 @@ impl States {
             Vectors::Numerics(states) => states[group].finish(average),
             Vectors::Floats(states) => states[group].finish(average, self.ty),
             Vectors::Lengths(states) => states[group].finish(average),
+            Vectors::Dimensions(states) => states[group].finish(average),
             Vectors::Extremes(states) => Ok(states[group].clone()),
             Vectors::Booleans(states) => Ok(states[group].map_or(Datum::Null, Datum::Bool)),
             Vectors::Bits(states) => Ok(states[group].map_or(Datum::Null, |bits| match self.ty {
@@ -405,6 +426,7 @@ impl States {
             Vectors::Numerics(_) => size_of::<NumericSum>(),
             Vectors::Floats(_) => size_of::<FloatSum>(),
             Vectors::Lengths(_) => size_of::<LengthSum>(),
+            Vectors::Dimensions(_) => size_of::<VectorSum>(),
             Vectors::Extremes(_) => size_of::<Datum>(),
             Vectors::Booleans(_) => size_of::<Option<bool>>(),
             Vectors::Bits(_) => size_of::<Option<i64>>(),
@@ -448,6 +470,7 @@ impl States {
                     Numeric::read_stored(sum).ok_or_else(|| corrupt("has a sum that is none"))?;
             }
             Vectors::Floats(states) => states[0] = FloatSum::read(&mut reader)?,
+            Vectors::Dimensions(states) => states[0] = VectorSum::read(&mut reader)?,
             Vectors::Lengths(states) => {
                 states[0] = LengthSum {
                     count: reader.i64().map_err(short)?,
@@ -484,7 +507,7 @@ impl States {
 }
 
 /// No table has 2^63 rows, so that only wrong bytes add up to more.
-fn add_counts(a: i64, b: i64) -> Result<i64> {
+pub(crate) fn add_counts(a: i64, b: i64) -> Result<i64> {
     a.checked_add(b).filter(|&sum| sum >= 0).ok_or_else(|| corrupt("has an impossible count"))
 }
 

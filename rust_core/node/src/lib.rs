@@ -40,6 +40,7 @@
 /// 262144 descriptors of tables with a search mapping; control messages of search
 /// 1048576 retention holds, the read of changes, and snapshots that keep their history readable
 /// 16777216 control messages that make a node apply the newest catalog
+/// 524288 columns of `vector`, and `hnsw` indexes
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -61,6 +62,7 @@ pub const FEATURES: u64 = 1
     | SHARDS
     | CACHE
     | SEARCH
+    | VECTORS
     | MEMBERS;
 
 /// Feature bit: heartbeats summarise idle groups.
@@ -101,6 +103,8 @@ const CATALOG_BARRIERS: u64 = 16_777_216;
 const CACHE: u64 = 131_072;
 /// Feature bit: search indexes.
 const SEARCH: u64 = 262_144;
+/// Feature bit: the type `vector`, and its indexes.
+const VECTORS: u64 = 524_288;
 /// Feature bit: nodes join and leave, and groups change their members.
 pub const MEMBERS: u64 = 32_768;
 

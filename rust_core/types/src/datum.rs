@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use crate::json::Json;
-use crate::{Array, Interval, Numeric, codec, type_id::TypeId};
+use crate::{Array, Interval, Numeric, codec, type_id::TypeId, vector};
 
 /// One value. Which text type a `Text` has is the column's or expression's to say.
 #[derive(Clone, Debug)]
@@ -61,6 +61,8 @@ pub enum Datum {
     Json(Arc<str>),
     /// `jsonb`: the bytes that `json` draws.
     Jsonb(Arc<[u8]>),
+    /// `vector`
+    Vector(Arc<[f32]>),
     /// An OID that has a name, of `regclass` or one of its like.
     Registered(TypeId, u32),
 }
@@ -115,6 +117,8 @@ pub enum ValueRef<'a> {
     Json(&'a str),
     /// `jsonb`
     Jsonb(&'a Arc<[u8]>),
+    /// `vector`
+    Vector(&'a Arc<[f32]>),
     /// An OID that has a name, of `regclass` or one of its like.
     Registered(TypeId, u32),
 }
@@ -145,6 +149,7 @@ impl<'a> From<&'a Datum> for ValueRef<'a> {
             Datum::Array(value) => Self::Array(value),
             Datum::Json(text) => Self::Json(text),
             Datum::Jsonb(bytes) => Self::Jsonb(bytes),
+            Datum::Vector(vector) => Self::Vector(vector),
             Datum::Registered(ty, oid) => Self::Registered(*ty, *oid),
         }
     }
@@ -182,6 +187,7 @@ impl ValueRef<'_> {
             Self::Array(value) => Datum::Array(Arc::clone(value)),
             Self::Json(text) => Datum::Json(Arc::from(text)),
             Self::Jsonb(bytes) => Datum::Jsonb(Arc::clone(bytes)),
+            Self::Vector(vector) => Datum::Vector(Arc::clone(vector)),
             Self::Registered(ty, oid) => Datum::Registered(ty, oid),
         }
     }
@@ -221,6 +227,7 @@ impl ValueRef<'_> {
             // No operator compares `json`; who sorts rows by all that they hold does.
             (Self::Json(a), Self::Json(b)) => a.cmp(b),
             (Self::Jsonb(a), Self::Jsonb(b)) => Json::new(a).compare(Json::new(b)),
+            (Self::Vector(a), Self::Vector(b)) => vector::compare(a, b),
             (Self::Float4(a), Self::Float4(b)) => compare_floats(a.into(), b.into()),
             (Self::Float8(a), Self::Float8(b)) => compare_floats(a, b),
             (Self::Numeric(a), Self::Numeric(b)) => a.compare(b),
@@ -253,6 +260,7 @@ impl Datum {
             Self::Text(text) | Self::Padded(text) | Self::Json(text) => text.len(),
             Self::Bytes(bytes) | Self::Jsonb(bytes) => bytes.len(),
             Self::Array(array) => array.size_bytes(),
+            Self::Vector(vector) => vector.len() * 4,
             Self::Numeric(value) => value.size_bytes() - size_of::<Numeric>(),
             _ => 0,
         }
@@ -284,6 +292,7 @@ impl Datum {
             Self::Array(array) => ty == array.ty(),
             Self::Json(_) => ty == TypeId::JSON,
             Self::Jsonb(_) => ty == TypeId::JSONB,
+            Self::Vector(_) => ty == TypeId::VECTOR,
             Self::Registered(of, _) => ty == *of,
         }
     }
@@ -355,6 +364,9 @@ impl PartialEq for Datum {
             (Self::Uuid(a), Self::Uuid(b)) => a == b,
             (Self::Lsn(a), Self::Lsn(b)) => a == b,
             (Self::Array(a), Self::Array(b)) => a == b,
+            (Self::Vector(a), Self::Vector(b)) => {
+                a.iter().map(|it| it.to_bits()).eq(b.iter().map(|it| it.to_bits()))
+            }
             _ => false,
         }
     }

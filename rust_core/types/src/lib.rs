@@ -40,6 +40,7 @@ mod registered;
 mod sequences;
 mod spill;
 mod type_id;
+pub mod vector;
 
 pub use account::{Account, QueryMemory, Share};
 pub use array::{Array, Dimension};

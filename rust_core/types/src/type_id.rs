@@ -8,8 +8,8 @@ use std::fmt;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::array;
 use crate::datetime::{interval_fields, interval_typmod, pack_interval};
+use crate::{array, vector};
 
 /// OIDs of what users make begin here, as PostgreSQL's do.
 pub const FIRST_USER_OID: u32 = 16_384;
@@ -146,6 +146,8 @@ impl TypeId {
     pub const REGNAMESPACE: Self = Self(4089);
     /// `regrole`: a role, by its OID.
     pub const REGROLE: Self = Self(4096);
+    /// `vector`, of pgvector. It has no fixed OID in PostgreSQL, so clients look it up by name.
+    pub const VECTOR: Self = Self(9400);
     /// `void`: what a function returns that is called for what it does. Its value is an empty text.
     pub const VOID: Self = Self(2278);
     /// `"any"`: an argument of any type (`concat`). No value has it.
@@ -188,7 +190,7 @@ impl TypeId {
     };
 
     /// All of them that are no arrays.
-    pub const PLAIN: [Self; 30] = [
+    pub const PLAIN: [Self; 31] = [
         Self::BOOL,
         Self::BYTEA,
         Self::CHAR,
@@ -219,6 +221,7 @@ impl TypeId {
         Self::REGROLE,
         Self::VOID,
         Self::PG_LSN,
+        Self::VECTOR,
     ];
 
     const fn facts(self) -> Option<Facts> {
@@ -249,6 +252,7 @@ impl TypeId {
             Self::NUMERIC => ("numeric", "numeric", -1, Numeric, false),
             Self::UUID => ("uuid", "uuid", 16, User, false),
             Self::PG_LSN => ("pg_lsn", "pg_lsn", 8, User, false),
+            Self::VECTOR => ("vector", "vector", -1, User, false),
             Self::JSON => ("json", "json", -1, User, false),
             Self::JSONB => ("jsonb", "jsonb", -1, User, false),
             Self::REGPROC => ("regproc", "regproc", 4, Numeric, false),
@@ -293,6 +297,15 @@ impl TypeId {
     /// The type with this `typname` (`int4`, not `integer`; the parser has mapped the latter).
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().chain(Self::PSEUDO).find(|ty| ty.known().name == name)
+    }
+
+    /// The type of an extension with this name. `ruvector` is another name for `vector`.
+    pub fn of_extension(name: &str) -> Option<Self> {
+        match name {
+            "vector" | "ruvector" => Some(Self::VECTOR),
+            "_vector" | "_ruvector" => Some(Self::VECTOR_ARRAY),
+            _ => None,
+        }
     }
 
     /// The type with this `typname` or SQL name in any case, as `to_regtype` reads it. A modifier is
@@ -374,6 +387,11 @@ impl TypeId {
         if self.0 < FIRST_USER_OID { None } else { Some(Self(self.0 & !1)) }
     }
 
+    /// Whether it is `vector`, or an array of that.
+    pub fn has_vectors(self) -> bool {
+        matches!(self, Self::VECTOR | Self::VECTOR_ARRAY)
+    }
+
     /// Whether values of the type are whole numbers of 2, 4 or 8 bytes.
     pub fn is_integer(self) -> bool {
         matches!(self, Self::INT2 | Self::INT4 | Self::INT8)
@@ -390,6 +408,7 @@ impl TypeId {
                 | Self::TIMESTAMP
                 | Self::TIMESTAMPTZ
                 | Self::INTERVAL
+                | Self::VECTOR
         )
     }
 
@@ -424,6 +443,7 @@ impl TypeId {
             Self::TIMESTAMP => format!("timestamp({typmod}) without time zone"),
             Self::TIME => format!("time({typmod}) without time zone"),
             Self::INTERVAL => format_interval(typmod),
+            Self::VECTOR => format!("vector({typmod})"),
             _ => self.sql_name().to_owned(),
         }
     }
@@ -442,6 +462,7 @@ impl TypeId {
             (Self::NUMERIC, &[precision, scale]) => pack_numeric(precision, scale),
             (Self::NUMERIC, _) => Err(invalid("invalid NUMERIC type modifier")),
             (Self::VARCHAR, &[length]) => pack_length(length, "varchar"),
+            (Self::VECTOR, &[dimensions]) => vector::pack_typmod(dimensions),
             (Self::BPCHAR, &[length]) => pack_length(length, "char"),
             (Self::TIMESTAMPTZ | Self::TIMESTAMP | Self::TIME, &[digits]) if digits < 0 => {
                 let (name, zone) = match self {

@@ -135,6 +135,7 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
             })
             .boxed(),
         TypeId::OID => any::<u32>().prop_map(Datum::Oid).boxed(),
+        TypeId::VECTOR => [-1e6..1e6_f32, -1.0..1.0].prop_map(|it| Datum::Vector(it.into())).boxed(),
         TypeId::PG_LSN => any::<u64>().prop_map(Datum::Lsn).boxed(),
         TypeId::TEXT => "[a-c\u{e9}]{0,4}".prop_map(|text| Datum::text(&text)).boxed(),
         TypeId::BPCHAR => "[a-c]{4}".prop_map(|text| Datum::Padded(text.into())).boxed(),

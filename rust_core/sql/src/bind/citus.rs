@@ -1,4 +1,4 @@
-//! Citus's statements: its extension, the calls that distribute tables, and its functions that return rows.
+//! Citus's statements: the calls that distribute tables, and its functions that return rows.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SelectStmt};
@@ -7,15 +7,14 @@ use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::coerce::Context;
 use super::scope::Scope;
-use super::{Binder, Bound, BoundStatement, inner, string_of, strings_of};
+use super::{Binder, Bound, BoundStatement, inner, strings_of};
 use crate::bound::{Expr, ExprKind, JoinTree};
-use crate::schema::{DistributionChange, DistributionFunction, NamespaceChange, SchemaChange};
+use crate::schema::{DistributionChange, DistributionFunction, SchemaChange};
 use crate::settings::is_asked;
 use crate::statement::{Body, ResultColumn};
 use crate::system::calls::{ClusterFunction, Parameter, functions_named};
 use crate::system::shards::FUNCTIONS;
 
-const EXTENSION: &str = "citus";
 /// Where the arguments of a call stand, for errors.
 const ARGUMENTS: &str = "arguments of distribution functions";
 
@@ -98,34 +97,6 @@ pub(super) fn refuse_misplaced(name: &str) -> Result<()> {
         return Ok(());
     };
     Err(Error::unsupported(format!("{name} in this place")).with_hint(hint))
-}
-
-/// CREATE EXTENSION.
-pub(super) fn create_extension(create: &protobuf::CreateExtensionStmt) -> Result<Body> {
-    if create.extname != EXTENSION {
-        return Err(Error::unsupported(format!("CREATE EXTENSION \"{}\"", create.extname))
-            .with_hint("The only extension is citus."));
-    }
-    for option in &create.options {
-        if let Some(Node::DefElem(option)) = inner(Some(option))
-            && option.defname == "schema"
-            && option.arg.as_deref().and_then(string_of) != Some("pg_catalog")
-        {
-            let message = "extension \"citus\" must be installed in schema \"pg_catalog\"";
-            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
-    }
-    let change = NamespaceChange::CreateCitus { if_not_exists: create.if_not_exists };
-    Ok(Body::Schema(SchemaChange::Namespace(change)))
-}
-
-/// DROP EXTENSION.
-pub(super) fn drop_extension(drop: &protobuf::DropStmt) -> Result<Body> {
-    if let Some(other) = strings_of(&drop.objects).into_iter().find(|name| *name != EXTENSION) {
-        return Err(Error::unsupported(format!("DROP EXTENSION \"{other}\"")));
-    }
-    let change = NamespaceChange::DropCitus { if_exists: drop.missing_ok };
-    Ok(Body::Schema(SchemaChange::Namespace(change)))
 }
 
 impl Binder<'_> {

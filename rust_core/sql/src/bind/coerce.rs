@@ -280,8 +280,13 @@ impl Binder<'_> {
         let in_catalog = matches!(schema, None | Some("pg_catalog"));
         let found = TypeId::from_name(word)
             .filter(|_| in_catalog)
-            .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo());
-        let found = found.or_else(|| self.type_of_user(schema, word, name.location));
+            .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.has_vectors());
+        let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
+        // A user's type named `vector` may be older than the built-in one, so it comes first.
+        if found.is_none() && (in_catalog || schema == Some("public")) {
+            self.at(name.location, super::extension::refuse_absent_type(word))?;
+            found = TypeId::of_extension(word);
+        }
         let is_foreign = in_catalog && foreign::is_foreign_type(word)
             || foreign::is_system_relation(schema.unwrap_or("pg_catalog"), word);
         let is_array = !name.array_bounds.is_empty() && !name.pct_type && !name.setof;

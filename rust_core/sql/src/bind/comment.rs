@@ -25,6 +25,9 @@ impl Binder<'_> {
             Some(Node::String(name)) if kind == ObjectType::ObjectSchema => {
                 return Ok(Self::comment_on_schema(&name.sval, said));
             }
+            Some(Node::String(name)) if kind == ObjectType::ObjectExtension => {
+                return self.comment_on_extension(&name.sval, said);
+            }
             Some(Node::String(name)) if kind == ObjectType::ObjectRole => {
                 return Ok(self.comment_on_role(&name.sval, said));
             }

@@ -151,6 +151,7 @@ impl Binder<'_> {
         let words = strings_of(&expr.name);
         let name = match names::qualified(&words, self.database())? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
+            (Some("public"), name) if super::extension::has_operator(name) => name.to_owned(),
             (Some(schema), _) => {
                 self.at(expr.location, self.check_schema(schema))?;
                 return Err(self.no_operator_in(&words.join("."), expr)?);

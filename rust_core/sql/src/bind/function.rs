@@ -35,6 +35,7 @@ impl Binder<'_> {
         let words = strings_of(&call.funcname);
         let name = match self.at(call.location, qualified(&words, self.database()))? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
+            (Some("public"), name) if super::extension::has_function(name) => name.to_owned(),
             (_, name) if set_named(call).is_some() => name.to_owned(),
             (Some("phantom"), name) if is_own(name) && is_plain(call) => {
                 let arguments = self.arguments(name, call)?;

@@ -32,6 +32,7 @@ mod distinct;
 mod enumeration;
 mod explain;
 mod expression;
+mod extension;
 mod fields;
 mod fold;
 mod foreign;
@@ -446,10 +447,10 @@ impl<'a> Binder<'a> {
                 self.drop_types(drop)
             }
             Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectExtension => {
-                citus::drop_extension(drop)
+                extension::drop(drop)
             }
             Node::DropStmt(drop) => self.drop_table(drop),
-            Node::CreateExtensionStmt(create) => citus::create_extension(create),
+            Node::CreateExtensionStmt(create) => extension::create(create),
             Node::DiscardStmt(discard)
                 if discard.target() == DiscardMode::DiscardTemp
                     && self.context.settings.uses_temporary() =>

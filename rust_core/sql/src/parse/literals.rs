@@ -179,6 +179,7 @@ fn is_plain(ty: TypeId) -> bool {
             | TypeId::BYTEA
             | TypeId::JSON
             | TypeId::JSONB
+            | TypeId::VECTOR
     )
 }
 

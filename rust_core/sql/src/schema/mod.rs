@@ -6,6 +6,7 @@
 mod database;
 mod distribution;
 mod enumeration;
+mod extension;
 mod grant;
 mod namespace;
 mod rights;
@@ -27,8 +28,9 @@ use crate::foreign_keys::NewForeignKey;
 pub use database::{DatabaseAction, DatabaseChange};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
 pub use enumeration::{EnumerationAction, EnumerationChange};
+pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension};
 pub use grant::{GrantChange, Granted};
-pub use namespace::{CITUS_SCHEMA, NamespaceChange};
+pub use namespace::NamespaceChange;
 pub use role::{Password, RoleAction, RoleChange, RoleOptions};
 pub(crate) use write::Written;
 

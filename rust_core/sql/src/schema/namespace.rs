@@ -1,12 +1,8 @@
 //! CREATE, ALTER and DROP SCHEMA. The names of schemas live in the schema whose name is empty.
 
 use super::write::Out;
-use super::{TableName, Written};
-use crate::catalog::{CatalogSnapshot, Distribution, Table};
-
-/// The schema whose existence records that a database has the extension `citus`. Its functions and views are
-/// built in, and work without it.
-pub const CITUS_SCHEMA: &str = "pg_citus";
+use super::{Extension, TableName, Written};
+use crate::catalog::{CatalogSnapshot, Table};
 
 /// A change of schemas in the sense of SQL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,13 +31,17 @@ pub enum NamespaceChange {
     },
     /// DISCARD TEMP: the schema of the session, which stays and is empty then.
     Clear(String),
-    /// CREATE EXTENSION citus.
-    CreateCitus {
+    /// CREATE EXTENSION.
+    CreateExtension {
+        /// Which.
+        extension: &'static Extension,
         /// IF NOT EXISTS.
         if_not_exists: bool,
     },
-    /// DROP EXTENSION citus.
-    DropCitus {
+    /// DROP EXTENSION.
+    DropExtension {
+        /// Which.
+        extension: &'static Extension,
         /// IF EXISTS.
         if_exists: bool,
     },
@@ -55,8 +55,8 @@ impl NamespaceChange {
             Self::Comment(..) => "COMMENT",
             Self::Drop { .. } => "DROP SCHEMA",
             Self::Clear(_) => "DISCARD TEMP",
-            Self::CreateCitus { .. } => "CREATE EXTENSION",
-            Self::DropCitus { .. } => "DROP EXTENSION",
+            Self::CreateExtension { .. } => "CREATE EXTENSION",
+            Self::DropExtension { .. } => "DROP EXTENSION",
         }
     }
 
@@ -68,8 +68,8 @@ impl NamespaceChange {
             | Self::Clear(name) => std::slice::from_ref(name),
             Self::Rename(names) => names,
             Self::Drop { names, .. } => names,
-            Self::CreateCitus { .. } | Self::DropCitus { .. } => {
-                return vec![(String::new(), CITUS_SCHEMA.to_owned())];
+            Self::CreateExtension { extension, .. } | Self::DropExtension { extension, .. } => {
+                return vec![(String::new(), extension.marker.to_owned())];
             }
         };
         names.iter().map(|name| (String::new(), name.clone())).collect()
@@ -126,16 +126,14 @@ impl NamespaceChange {
                 out.bool(*if_exists)?.bool(*cascades)?;
             }
             Self::Clear(name) => drop(out.array(2)?.str("clear_schema")?.str(name)?),
-            Self::CreateCitus { if_not_exists } => {
-                out.array(3)?.str("create_citus")?.str(CITUS_SCHEMA)?.bool(*if_not_exists)?;
+            Self::CreateExtension { extension, if_not_exists } => {
+                out.array(4)?.str("create_extension")?.str(extension.name)?;
+                out.str(extension.marker)?.bool(*if_not_exists)?;
             }
-            Self::DropCitus { if_exists } => {
-                // Tables that would be left without their extension, or without their schema.
-                let rests = |table: &&std::sync::Arc<Table>| {
-                    table.distribution != Distribution::Local || table.schema == CITUS_SCHEMA
-                };
-                let dependent = catalog.tables().find(rests).map(|table| &table.name);
-                out.array(3)?.str("drop_citus")?.bool(*if_exists)?.encode(dependent)?;
+            Self::DropExtension { extension, if_exists } => {
+                let dependent = extension.dependent(catalog).map(|table| &table.name);
+                out.array(4)?.str("drop_extension")?.str(extension.name)?;
+                out.bool(*if_exists)?.encode(dependent)?;
             }
         }
         Ok(())

@@ -55,13 +55,13 @@ impl SchemaChange {
             Self::Distribution(change) => {
                 change.names().iter().try_for_each(|name| asked.owns(Some(name), Kind::Table))
             }
-            Self::Namespace(NamespaceChange::CreateCitus { .. })
-                if catalog.has_schema(super::CITUS_SCHEMA) =>
+            Self::Namespace(NamespaceChange::CreateExtension { extension, .. })
+                if catalog.has_schema(extension.marker) =>
             {
                 Ok(())
             }
             Self::Namespace(
-                NamespaceChange::Create { .. } | NamespaceChange::CreateCitus { .. },
+                NamespaceChange::Create { .. } | NamespaceChange::CreateExtension { .. },
             ) => asked.may_make_schemas(),
             Self::Namespace(NamespaceChange::SetOwner(name, owner)) => {
                 asked.owns_schema(name)?;

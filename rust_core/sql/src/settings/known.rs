@@ -71,6 +71,10 @@ pub(super) const IDEMPOTENCY_KEY: &str = "phantom.idempotency_key";
 /// How many shards a table gets if `create_distributed_table` does not say.
 const SHARD_COUNT: &str = "citus.shard_count";
 
+/// The number of candidates that a search of an `hnsw` index begins with, and the most that it takes.
+pub(super) const EF_SEARCH: &str = "hnsw.ef_search";
+pub(super) const MAX_SCAN_TUPLES: &str = "hnsw.max_scan_tuples";
+
 /// Whether queries are cut into fragments.
 const PUSHDOWN: &str = "phantom.pushdown";
 
@@ -204,6 +208,11 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(SHARD_COUNT, Kind::Integer(1, crate::catalog::SHARD_COUNT_MAX as i64, Unit::None), "32")),
     // Accepted for scripts written for Citus. `phantom.shard_copies` decides instead.
     hidden(setting("citus.shard_replication_factor", Kind::Integer(1, 100, Unit::None), "1")),
+    hidden(setting(EF_SEARCH, Kind::Integer(1, 1000, Unit::None), "40")),
+    hidden(setting(MAX_SCAN_TUPLES, Kind::Integer(1, INT_MAX, Unit::None), "20000")),
+    // Accepted for programs written for pgvector. A search here always goes on until it has enough rows.
+    hidden(setting("hnsw.iterative_scan", Kind::Word(&["off", "relaxed_order", "strict_order"]), "off")),
+    hidden(setting("hnsw.scan_mem_multiplier", Kind::Real(1.0, 1000.0), "1")),
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),

@@ -7,6 +7,7 @@
 //! numbers    OIDs of keys             cluster      schemas, the database, roles
 //! sequences  sequences and defaults   information  information_schema
 //! live       live state: sessions, locks, replicas, shards
+//! extensions installed and available extensions
 //! ```
 //!
 //! - They have descriptors but no stored rows. Rows are generated once per query, from its catalog
@@ -17,6 +18,7 @@
 
 mod classes;
 mod cluster;
+mod extensions;
 mod functions;
 mod information;
 mod live;
@@ -59,7 +61,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_attribute", classes::pg_attribute),
     ("pg_auth_members", cluster::pg_auth_members),
     ("pg_authid", cluster::pg_authid),
-    ("pg_available_extensions", shards::pg_available_extensions),
+    ("pg_available_extensions", extensions::pg_available_extensions),
     ("pg_cast", types::pg_cast),
     ("pg_class", classes::pg_class),
     ("pg_collation", types::pg_collation),
@@ -71,7 +73,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_dist_partition", shards::pg_dist_partition),
     ("pg_dist_shard", shards::pg_dist_shard),
     ("pg_enum", types::pg_enum),
-    ("pg_extension", shards::pg_extension),
+    ("pg_extension", extensions::pg_extension),
     ("pg_group", cluster::pg_group),
     ("pg_index", classes::pg_index),
     ("pg_indexes", classes::pg_indexes),

@@ -137,7 +137,7 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let kind = if is_part { "i" } else { "a" };
         add((CLASSES, sequence.oid), (table, attnum.into()), kind)?;
     }
-    Ok(())
+    super::extensions::add_members(catalog, rows)
 }
 
 pub fn pg_sequence(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

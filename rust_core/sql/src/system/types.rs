@@ -11,6 +11,7 @@ use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, O
 use phantom_types::{Category, FIRST_USER_OID, TypeId};
 
 use super::classes::is_text;
+use super::extensions::{add_bit, schema_of_type};
 use super::rows::Rows;
 use crate::catalog::{CatalogSnapshot, Collation, POSTGRES};
 
@@ -51,7 +52,8 @@ fn read(line: &'static str) -> (u32, Facts) {
 
 pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let systems = TypeId::ALL.into_iter().chain(TypeId::PSEUDO);
-    let systems = systems.map(|ty| (ty, ty.name().to_owned(), 11, POSTGRES));
+    let systems =
+        systems.map(|ty| (ty, ty.name().to_owned(), schema_of_type(catalog, ty), POSTGRES));
     let users = catalog.enumerations().flat_map(|of| {
         let (schema, owner) = (catalog.schema_oid(&of.schema).unwrap_or_default(), of.access.owner);
         let array = TypeId(of.oid + 1);
@@ -88,7 +90,7 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         row.extend(functions.map(|(name, oid)| (name, oid.into())));
         rows.add(&row)?;
     }
-    Ok(())
+    add_bit(rows)
 }
 
 pub fn pg_enum(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
@@ -170,6 +172,7 @@ const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (10_065, "uuid_ops", 2968, TypeId::UUID),(10_067, "pg_lsn_ops", 3253, TypeId::PG_LSN),
     (10_069, "enum_ops", 3522, TypeId::ANYENUM),
     (10_088, "jsonb_ops", 4033, TypeId::JSONB),
+    (9461, "vector_ops", 9461, TypeId::VECTOR),
 ];
 
 /// Names of the families that do not have that of their one class.

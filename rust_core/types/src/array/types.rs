@@ -68,6 +68,7 @@ arrays! {
     JSONB_ARRAY = 3807 of JSONB, "_jsonb", "jsonb[]";
     REGNAMESPACE_ARRAY = 4090 of REGNAMESPACE, "_regnamespace", "regnamespace[]";
     REGROLE_ARRAY = 4097 of REGROLE, "_regrole", "regrole[]";
+    VECTOR_ARRAY = 9401 of VECTOR, "_vector", "vector[]";
 }
 
 const fn row(ty: TypeId) -> Option<&'static ArrayType> {

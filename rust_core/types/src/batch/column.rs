@@ -56,6 +56,8 @@ pub enum Values {
     Json(TextVector),
     /// `jsonb`
     Jsonb(Vec<Arc<[u8]>>),
+    /// `vector`
+    Vector(Vec<Arc<[f32]>>),
 }
 
 /// Does the same to whatever vector is inside.
@@ -81,6 +83,7 @@ macro_rules! each {
             Values::Lsn($v) => $body,
             Values::Array($v) => $body,
             Values::Jsonb($v) => $body,
+            Values::Vector($v) => $body,
         }
     };
 }
@@ -111,6 +114,7 @@ macro_rules! map_each {
             Values::Lsn($v) => Values::Lsn($body),
             Values::Array($v) => Values::Array($body),
             Values::Jsonb($v) => Values::Jsonb($body),
+            Values::Vector($v) => Values::Vector($body),
         }
     };
 }
@@ -138,6 +142,7 @@ impl Values {
             TypeId::OID => Self::Oid(Vec::with_capacity(rows)),
             TypeId::JSON => Self::Json(TextVector::with_capacity(rows)),
             TypeId::JSONB => Self::Jsonb(Vec::with_capacity(rows)),
+            TypeId::VECTOR => Self::Vector(Vec::with_capacity(rows)),
             _ if ty.is_registered() => Self::Oid(Vec::with_capacity(rows)),
             _ if ty.is_array() => Self::Array(Vec::with_capacity(rows)),
             _ if ty.is_text() => Self::Text(TextVector::with_capacity(rows)),
@@ -181,6 +186,7 @@ impl Values {
             (Self::Uuid(to), Self::Uuid(from)) => to.extend_from_slice(from),
             (Self::Lsn(to), Self::Lsn(from)) => to.extend_from_slice(from),
             (Self::Array(to), Self::Array(from)) => to.extend_from_slice(from),
+            (Self::Vector(to), Self::Vector(from)) => to.extend_from_slice(from),
             _ => unreachable!("columns of one type have values of one kind"),
         }
     }
@@ -204,6 +210,7 @@ impl Values {
             Self::Bytes(values) | Self::Jsonb(values) => values.push(Arc::default()),
             Self::Uuid(values) => values.push([0; 16]),
             Self::Lsn(values) => values.push(0),
+            Self::Vector(values) => values.push(Arc::default()),
             Self::Array(values) => values.push(Arc::new(Array::empty(TypeId::UNKNOWN))),
         }
     }
@@ -336,6 +343,7 @@ impl Column {
             Values::Oid(values) => ValueRef::Oid(values[row]),
             Values::Json(values) => ValueRef::Json(values.get(row)),
             Values::Jsonb(values) => ValueRef::Jsonb(&values[row]),
+            Values::Vector(values) => ValueRef::Vector(&values[row]),
             Values::Array(values) => ValueRef::Array(&values[row]),
         }
     }
@@ -367,6 +375,7 @@ impl Column {
             | (Values::Jsonb(values), Datum::Jsonb(value)) => values.push(Arc::clone(value)),
             (Values::Uuid(values), Datum::Uuid(value)) => values.push(*value),
             (Values::Lsn(values), Datum::Lsn(value)) => values.push(*value),
+            (Values::Vector(values), Datum::Vector(value)) => values.push(Arc::clone(value)),
             (Values::Array(values), Datum::Array(value)) if value.ty() == self.ty => {
                 values.push(Arc::clone(value));
             }
@@ -487,6 +496,7 @@ impl Column {
             | Values::Bytes(_)
             | Values::Array(_)
             | Values::Json(_)
+            | Values::Vector(_)
             | Values::Jsonb(_) => self.size_bytes(),
             _ => 0,
         }
@@ -516,6 +526,7 @@ impl Column {
             }
             Values::Uuid(values) => values.len() * 16,
             Values::Lsn(values) => values.len() * 8,
+            Values::Vector(values) => values.iter().map(|vector| vector.len() * 4 + 16).sum(),
             Values::Array(values) => values.iter().map(|array| array.size_bytes() + 16).sum(),
         };
         values + self.nulls.size_bytes()

@@ -135,4 +135,10 @@ pub static CASTS: &[CastRow] = &[
     cast(T::REGROLE, T::OID, Implicit, Function(9031)),
     cast(T::TEXT, T::REGCLASS, Implicit, Function(1079)),
     cast(T::VARCHAR, T::REGCLASS, Implicit, Function(1079)),
+    cast(T::VECTOR, T::VECTOR, Implicit, Function(9431)),
+    cast(T::INT4_ARRAY, T::VECTOR, Assignment, Function(9432)),
+    cast(T::FLOAT4_ARRAY, T::VECTOR, Assignment, Function(9433)),
+    cast(T::FLOAT8_ARRAY, T::VECTOR, Assignment, Function(9434)),
+    cast(T::NUMERIC_ARRAY, T::VECTOR, Assignment, Function(9435)),
+    cast(T::VECTOR, T::FLOAT4_ARRAY, Implicit, Function(9436)),
 ];

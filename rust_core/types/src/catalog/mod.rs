@@ -181,6 +181,11 @@ pub const FIRST_OF_OURS: u32 = 9000;
 /// The function that makes `json` of the names and values of a row.
 pub const ROW_TO_JSON: u32 = 9100;
 
+/// Whether a type, procedure or operator belongs to an extension that PostgreSQL installs in the schema `public`.
+pub fn is_of_extension(oid: u32) -> bool {
+    (9400..9600).contains(&oid)
+}
+
 /// What a procedure is under a collation that knows the letters of ASCII alone; `None` if it does
 /// not depend on letters. PostgreSQL tells one procedure its collation; these are two.
 pub fn of_ascii(oid: u32) -> Option<u32> {

@@ -21,6 +21,7 @@
 //!                                                        blanks at the end of a character(n)
 //! array           01 | element's key .. | 00 | dimensions u8 | length .. | lower bound .., as integers
 //!                                                        an oidvector has its length first, as an integer
+//! vector          01 | 4 bytes, as of a float, for each element | 00
 //! jsonb           01 [], 02 null, 03 bytea's, 04 numeric's, 05 bool's, 06 count | elements,
 //!                 07 count | name as bytea's | value ..
 //! numeric         01 -Infinity, 02 negative, 03 zero, 04 positive, 05 Infinity, 06 NaN
@@ -129,6 +130,7 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         }
         ValueRef::Numeric(value) => encode_numeric(value, out),
         ValueRef::Array(array) => encode_array(array, out),
+        ValueRef::Vector(vector) => encode_vector(vector, out),
     }
 }
 
@@ -158,6 +160,7 @@ pub fn column_len(ty: TypeId, key: &[u8]) -> Option<usize> {
         TypeId::UUID | TypeId::INTERVAL => 17,
         TypeId::BYTEA | TypeId::JSON => bytes_len(key)?,
         TypeId::NUMERIC => numeric_len(key)?,
+        TypeId::VECTOR => key.iter().step_by(5).position(|byte| *byte == ELEMENTS_END)? * 5 + 1,
         // No stored key is longer, and the cut bounds the recursion.
         TypeId::JSONB => json_len(&key[..key.len().min(KEY_BYTES_MAX)])?,
         _ if ty.is_text() || ty == TypeId::BPCHAR => len_through(TEXT_END, key)?,
@@ -246,6 +249,16 @@ fn encode_integer(value: i64, out: &mut Vec<u8>) {
     let len = (64 - magnitude.leading_zeros()).div_ceil(8) as usize;
     out.push(if value < 0 { INTEGER_NEGATIVE - len as u8 } else { INTEGER_POSITIVE + len as u8 });
     out.extend_from_slice(&value.to_be_bytes()[8 - len..]);
+}
+
+fn encode_vector(vector: &[f32], out: &mut Vec<u8>) {
+    for value in vector {
+        // Adding 0 turns -0 into 0.
+        let bits = (value + 0.0).to_bits();
+        out.push(ELEMENT);
+        out.extend_from_slice(&if *value < 0.0 { !bits } else { bits | 1 << 31 }.to_be_bytes());
+    }
+    out.push(ELEMENTS_END);
 }
 
 fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {

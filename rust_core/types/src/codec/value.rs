@@ -4,14 +4,15 @@
 //! fixed     bool and "char" 1 byte, int2 2, int4, float4, oid (by itself or as regclass and its like) and date 4, int8, float8, time,
 //!           timestamp, timestamptz and pg_lsn 8, uuid 16, interval 16 (microseconds i64, days i32, months i32)
 //! variable  text (with the blanks of character(n)) and bytea as they are, numeric as
-//!           `numeric::binary` draws it, arrays as `array` does, json as text, jsonb as `json` draws it
+//!           `numeric::binary` draws it, arrays as `array` does, json as text, jsonb as `json` draws it,
+//!           vector as its elements
 //! ```
 //!
 //! Little endian.
 
 use super::array;
-use crate::json;
 use crate::{Datum, Interval, Numeric, TypeId, ValueRef};
+use crate::{json, vector};
 
 /// How many bytes each value of a type takes, where that is the same.
 pub(super) fn fixed_width(ty: TypeId) -> Option<usize> {
@@ -28,7 +29,7 @@ pub(super) fn fixed_width(ty: TypeId) -> Option<usize> {
         | TypeId::PG_LSN => Some(8),
         TypeId::UUID | TypeId::INTERVAL => Some(16),
         TypeId::NUMERIC | TypeId::BYTEA | TypeId::BPCHAR | TypeId::JSON | TypeId::JSONB => None,
-        _ if ty.is_text() || ty.is_array() => None,
+        _ if ty == TypeId::VECTOR || ty.is_text() || ty.is_array() => None,
         _ => panic!("no column has type {ty}"),
     }
 }
@@ -67,6 +68,7 @@ pub(super) fn write_fixed(value: ValueRef<'_>, width: usize, out: &mut Vec<u8>) 
         | ValueRef::Bytes(_)
         | ValueRef::Array(_)
         | ValueRef::Json(_)
+        | ValueRef::Vector(_)
         | ValueRef::Jsonb(_) => panic!("{value:?} has no fixed width"),
     }
 }
@@ -111,6 +113,7 @@ pub(super) fn write_variable(value: ValueRef<'_>, out: &mut Vec<u8>) {
         ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) => out.extend_from_slice(bytes),
         ValueRef::Numeric(value) => value.write_stored(out),
         ValueRef::Array(array) => array::write(array, out),
+        ValueRef::Vector(value) => vector::forms::write_stored(value, out),
         _ => {}
     }
 }
@@ -121,6 +124,7 @@ pub(super) fn read_variable(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
     match ty {
         TypeId::NUMERIC => Numeric::read_stored(bytes).map(Datum::Numeric),
         TypeId::BYTEA => Some(Datum::Bytes(bytes.into())),
+        TypeId::VECTOR => vector::forms::read_stored(bytes).map(Datum::Vector),
         TypeId::BPCHAR => text().map(|text| Datum::Padded(text.into())),
         TypeId::JSON => text().map(|text| Datum::Json(text.into())),
         TypeId::JSONB => json::is_whole(bytes, 0).then(|| Datum::Jsonb(bytes.into())),

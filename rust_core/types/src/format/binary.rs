@@ -7,7 +7,6 @@ use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result, sqlstate};
 
 use super::text::{read_text, validate_utf8, write_text};
-use crate::array;
 use crate::datetime::{
     DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
     MICROS_PER_DAY, date_in_range, fit_instant, instant_in_range,
@@ -15,6 +14,7 @@ use crate::datetime::{
 use crate::functions::cast::{NAME_BYTES_MAX, fit_bpchar, fit_varchar};
 use crate::json::{self, Json};
 use crate::{Datum, EvalContext, Interval, NO_TYPMOD, Numeric, SessionFormat, TypeId, ValueRef};
+use crate::{array, vector};
 
 /// Appends a value's bytes as a client gets them, without a length; NULL has none.
 pub fn send<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mut Vec<u8>) {
@@ -87,6 +87,7 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         ValueRef::Bytes(value) => out.extend_from_slice(value),
         ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
+        ValueRef::Vector(value) => vector::forms::write_binary(value, out),
         ValueRef::Array(value) => {
             array::write_binary(value, out, |element, out| write_binary(element, out));
         }
@@ -145,6 +146,7 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
         }
         TypeId::PG_LSN => Datum::Lsn(u64::from_be_bytes(reader.array().map_err(short)?)),
         TypeId::UUID => Datum::Uuid(reader.array().map_err(short)?),
+        TypeId::VECTOR => Datum::Vector(vector::forms::read_binary(&mut reader, typmod)?),
         TypeId::BYTEA => return Ok(Datum::Bytes(bytes.into())),
         _ if ty.is_array() => {
             let element = |ty, bytes: &[u8]| read_binary(ty, typmod, bytes, parameter);

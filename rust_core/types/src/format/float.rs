@@ -153,7 +153,7 @@ pub(crate) fn write_short_float(value: f64, out: &mut String) {
 }
 
 /// Appends the text of a float4.
-pub(super) fn write_real(value: f32, extra_float_digits: i32, out: &mut String) {
+pub(crate) fn write_real(value: f32, extra_float_digits: i32, out: &mut String) {
     if !value.is_finite() {
         return write_float(value.into(), extra_float_digits, out);
     }

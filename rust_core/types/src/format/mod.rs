@@ -10,12 +10,13 @@ mod zone;
 pub use binary::{read_binary, receive, send, write_binary};
 pub(crate) use bytes::{read_escaped, read_hex, write_hex};
 pub use float::{parse_float, write_float};
-pub(crate) use float::{parse_real, write_short_float};
+pub(crate) use float::{parse_real, write_real, write_short_float};
 pub(crate) use text::write_char;
 pub use text::{read_literal, read_text, validate_utf8, write_text};
 pub use zone::{LocalOffset, TimeZone};
 
 use crate::Dictionary;
+use crate::vector::SearchSettings;
 
 /// Why writing to a `String` cannot fail.
 pub(crate) const TO_STRING: &str = "a String takes all";
@@ -35,6 +36,8 @@ pub struct SessionFormat {
     pub interval_output: IntervalOutput,
     /// `bytea_output`
     pub bytea_output: BytesOutput,
+    /// The settings of vector searches, which travel with these to wherever a statement runs.
+    pub hnsw: SearchSettings,
     /// What relations are called.
     pub names: Dictionary,
 }
@@ -48,6 +51,7 @@ impl Default for SessionFormat {
             extra_float_digits: 1,
             interval_output: IntervalOutput::Postgres,
             bytea_output: BytesOutput::Hex,
+            hnsw: SearchSettings::default(),
             names: Dictionary::default(),
         }
     }

@@ -16,8 +16,8 @@ use crate::datetime::{
 };
 use crate::functions::cast::{fit_bpchar, fit_varchar, truncate_name};
 use crate::json::{self, Json};
-use crate::registered;
 use crate::{Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef};
+use crate::{registered, vector};
 
 /// Appends a value's text; NULL has none.
 pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mut String) {
@@ -38,6 +38,7 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
         ValueRef::Bytes(value) => write_bytes(value, format.bytea_output, out),
         ValueRef::Lsn(value) => write_lsn(value, out),
         ValueRef::Uuid(value) => write_uuid(value, out),
+        ValueRef::Vector(value) => vector::forms::write_text(value, out),
         ValueRef::Date(days) => write_date(days, format, out),
         ValueRef::TimestampTz(micros) => write_instant(micros, format, out),
         ValueRef::Timestamp(micros) => write_timestamp(micros, format, out),
@@ -84,6 +85,7 @@ pub fn read_literal(
         TypeId::BYTEA => Datum::Bytes(parse_bytes(text)?.into()),
         TypeId::PG_LSN => Datum::Lsn(parse_lsn(text)?),
         TypeId::UUID => Datum::Uuid(parse_uuid(text)?),
+        TypeId::VECTOR => Datum::Vector(vector::forms::read_text(text, typmod)?),
         TypeId::DATE => Datum::Date(read_date(text, today())?),
         TypeId::TIMESTAMPTZ => {
             Datum::TimestampTz(fit_instant(read_instant(text, today())?, typmod))

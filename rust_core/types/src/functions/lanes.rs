@@ -178,7 +178,8 @@ macro_rules! lent {
 
 lent!(
     Decimal(Numeric, Numeric, NUMERIC, Numeric::size_bytes),
-    Bytes(Bytes, Arc<[u8]>, BYTEA, |bytes: &Arc<[u8]>| bytes.len())
+    Bytes(Bytes, Arc<[u8]>, BYTEA, |bytes: &Arc<[u8]>| bytes.len()),
+    Vector(Vector, Arc<[f32]>, VECTOR, |vector: &Arc<[f32]>| vector.len() * 4)
 );
 
 /// Types whose values are texts.

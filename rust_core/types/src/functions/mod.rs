@@ -22,6 +22,7 @@ pub(crate) mod session;
 pub mod sets;
 pub(crate) mod text;
 pub(crate) mod times;
+pub(crate) mod vectors;
 pub(crate) mod writing;
 
 pub use text::{lower, upper};

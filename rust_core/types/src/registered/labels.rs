@@ -9,7 +9,7 @@ use std::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{Dictionary, Relations, quoted};
-use crate::{KEPT_SCHEMA, TypeId};
+use crate::{KEPT_SCHEMA, TypeId, vector};
 
 /// The routine of PostgreSQL's that knows labels: an error of it says that there is none of a name.
 pub const ENUM_IN: &str = "enum_in";
@@ -52,8 +52,17 @@ impl Dictionary {
         Some(self.type_of_user(None, &name) == Some(ty))
     }
 
+    /// Whether the extension `vector` is in a schema outside the search path, as it is for `pg_dump`.
+    fn hides_extension(&self) -> bool {
+        self.path.as_ref().is_some_and(|path| path.iter().all(|schema| schema != "public"))
+            && self.schema("public").and(self.schema(vector::EXTENSION_MARKER)).is_some()
+    }
+
     /// What a type is called, in messages and by `format_type`; `None` for one that there is not.
     pub fn type_name(&self, ty: TypeId, typmod: i32) -> Option<String> {
+        if ty.has_vectors() && self.hides_extension() {
+            return Some(format!("public.{}", ty.format(typmod)));
+        }
         let Some(of) = ty.enumeration() else { return Some(ty.format(typmod)) };
         let (schema, name) = self.relations.as_ref()?.enumeration_name(of.0)?;
         let is_visible = self.type_of_user(None, &name) == Some(of);
@@ -65,9 +74,17 @@ impl Dictionary {
 
 /// The type that a text names, as `regtype` reads it.
 pub(super) fn read_type(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
-    if let Some(ty) = TypeId::from_sql_name(text) {
-        return Some(ty);
+    let built_in = TypeId::from_sql_name(text);
+    // A user's type named `vector` may be older than the built-in one, so it comes first.
+    if built_in.is_some_and(|ty| !ty.has_vectors()) {
+        return built_in;
     }
+    let bare = text.trim().strip_prefix("public.").unwrap_or(text).replace("ruvector", "vector");
+    let of_extension = || TypeId::from_sql_name(&bare).filter(|ty| ty.has_vectors());
+    read_type_of_user(text, dictionary).or_else(of_extension)
+}
+
+fn read_type_of_user(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
     let element = text.trim_end().strip_suffix("[]");
     let names = super::read::names(element.unwrap_or(text)).ok()?;
     let ty = match names.as_slice() {

@@ -509,6 +509,7 @@ pub(crate) fn write((ty, oid): (TypeId, u32), dictionary: &Dictionary, out: &mut
         _ if ty.is_enum() => labels::label(ty, oid, dictionary),
         _ if oid == 0 => Some("-".to_owned()),
         TypeId::REGCLASS => dictionary.relation_name(oid),
+        TypeId::REGTYPE if oid == crate::vector::BIT_OID => Some("bit".to_owned()),
         TypeId::REGTYPE => TypeId::from_oid(oid).and_then(|ty| dictionary.type_name(ty, -1)),
         TypeId::REGPROC => function_name(oid),
         TypeId::REGNAMESPACE => dictionary.schema_name(oid).map(|name| quoted(&name)),

@@ -4,7 +4,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::labels::{read_label, read_type};
 use super::{Dictionary, support};
-use crate::{TypeId, catalog};
+use crate::{TypeId, catalog, vector};
 
 /// The OID that a text means as a `ty`.
 ///
@@ -25,6 +25,7 @@ pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u3
     }
     if ty == TypeId::REGTYPE {
         let found = read_type(text, dictionary).map(|ty| ty.0);
+        let found = found.or((text == "bit").then_some(vector::BIT_OID));
         return found.ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "type", text));
     }
     let names = names(text)?;

@@ -53,6 +53,12 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::BYTEA => prop::collection::vec(prop::sample::select(vec![0, 1, 254, 255]), 0..6)
             .prop_map(|bytes| Datum::Bytes(bytes.into()))
             .boxed(),
+        TypeId::VECTOR => prop::collection::vec(
+            prop_oneof![-1e30..1e30_f32, (-2_i8..2).prop_map(f32::from)],
+            1..4,
+        )
+        .prop_map(|elements| Datum::Vector(elements.into()))
+        .boxed(),
         TypeId::PG_LSN => any::<u64>().prop_map(Datum::Lsn).boxed(),
         TypeId::UUID => any::<[u8; 16]>().prop_map(Datum::Uuid).boxed(),
         TypeId::VOID => Just(Datum::Text("".into())).boxed(),

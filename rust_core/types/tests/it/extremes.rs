@@ -61,6 +61,9 @@ fn extremes(ty: TypeId) -> Vec<Datum> {
         TypeId::BYTEA => {
             [&b""[..], b"\0", b"\xff%_\\", &[7; 100]].map(|bytes| Datum::Bytes(bytes.into())).into()
         }
+        TypeId::VECTOR => [&[0.0][..], &[f32::MAX], &[1e-45], &[f32::MIN, -0.0], &[1.0; 100]]
+            .map(|elements| Datum::Vector(elements.into()))
+            .into(),
         TypeId::PG_LSN => [0, u64::MAX].map(Datum::Lsn).into(),
         TypeId::UUID => [[0; 16], [0xFF; 16]].map(Datum::Uuid).into(),
         TypeId::BPCHAR => ["", " ", "a  ", "%"].map(|text| Datum::Padded(text.into())).into(),

@@ -7,6 +7,7 @@ use minicbor::decode::Error as Wrong;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
 use phantom_sql::catalog::Database;
+use phantom_types::vector::SearchSettings;
 use phantom_types::{
     BytesOutput, DateOrder, DateOutput, Dictionary, EvalContext, IntervalOutput, SessionFormat,
     TimeZone,
@@ -137,6 +138,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
             extra_float_digits,
             interval_output,
             bytea_output,
+            hnsw: SearchSettings::default(),
             names: Dictionary::default().along(path).asked_by(asker).in_database(database),
         }),
         // For any other database, the leader fills in the name from its catalog.

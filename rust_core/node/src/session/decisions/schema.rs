@@ -336,7 +336,10 @@ fn needs(objects: &OwnObjects) -> u64 {
             let of_shards = if table.distribution == Distribution::Local { 0 } else { SHARDS };
             let of_keys = if table.prefixes.is_empty() { 0 } else { CACHE };
             let of_search = if table.search_mapping.is_some() { SEARCH } else { 0 };
+            let has_vectors = table.columns.iter().any(|it| it.ty.has_vectors());
+            let of_vectors = if has_vectors { crate::VECTORS } else { 0 };
             of_search
+                | of_vectors
                 | of_keys
                 | of_shards
                 | of_types

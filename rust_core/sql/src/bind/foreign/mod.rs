@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn the_lists_hold_what_is_ours() {
-        for row in catalog::OPERATORS {
+        for row in catalog::OPERATORS.iter().filter(|row| !catalog::is_of_extension(row.oid)) {
             let found = match row.left {
                 Some(left) => infix(row.name).contains(&vec![left, row.right]),
                 None => prefix(row.name).contains(&vec![row.right]),
@@ -209,11 +209,13 @@ mod tests {
                 .any(|it| name.starts_with(it))
         };
         let is_named = |name: &str| !name.is_empty() && !is_other(name);
-        let named = catalog::PROCEDURES.iter().filter(|row| is_named(row.name));
+        let named = catalog::PROCEDURES
+            .iter()
+            .filter(|row| is_named(row.name) && !catalog::is_of_extension(row.oid));
+        let aggregates =
+            phantom_agg::AGGREGATES.iter().filter(|row| !catalog::is_of_extension(row.oid));
         let ours = named.map(|row| (row.name, row.args));
-        for (name, args) in
-            ours.chain(phantom_agg::AGGREGATES.iter().map(|row| (row.name, row.args)))
-        {
+        for (name, args) in ours.chain(aggregates.map(|row| (row.name, row.args))) {
             let overloads = overloads(name);
             assert!(overloads.is_empty() || overloads.contains(&args.to_vec()), "{name} {args:?}");
             assert!(is_foreign_function(name), "{name}");

@@ -96,5 +96,6 @@ pub(in crate::execute) fn value_bytes(value: ValueRef<'_>) -> usize {
         ValueRef::Text(text) | ValueRef::Padded(text) | ValueRef::Json(text) => text.len() + 4,
         ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) => bytes.len() + 4,
         ValueRef::Array(array) => array.size_bytes() + 4,
+        ValueRef::Vector(vector) => vector.len() * 4 + 4,
     }
 }

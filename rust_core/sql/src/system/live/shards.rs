@@ -1,6 +1,6 @@
 //! Citus's relations: distributed tables, their shards, and the nodes that hold them.
 //!
-//! `pg_dist_partition`, `pg_dist_shard` and the extension's rows come from the catalog alone. The others are live:
+//! `pg_dist_partition` and `pg_dist_shard` come from the catalog alone. The others are live:
 //! they show nodes, leaders or sizes. Sizes are those of the answering node's replica, or else of the leader's.
 
 use std::ops::RangeInclusive;
@@ -10,7 +10,6 @@ use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted, 
 
 use super::{Rows, relation};
 use crate::catalog::{CatalogSnapshot, Distribution, Table};
-use crate::schema::CITUS_SCHEMA;
 
 /// The OIDs of all relations here. They are not PostgreSQL's, so only a database with the extension lists them.
 pub const RELATIONS: RangeInclusive<u32> = 9_300..=9_399;
@@ -20,9 +19,6 @@ pub const LIVE: RangeInclusive<u32> = 9_310..=9_399;
 pub const FUNCTIONS: [&str; 3] =
     ["citus_shard_sizes", "citus_get_active_worker_nodes", "citus_check_cluster_node_health"];
 
-/// The release of Citus whose names and columns these are.
-const VERSION: &str = "12.1-1";
-const PG_CATALOG: u32 = 11;
 /// Ids are made of a number and a part below this: a table's OID and a shard's index, a shard's id and a node,
 /// a first set and a shard count.
 const ID_FACTOR: i64 = 1_000;
@@ -115,30 +111,6 @@ pub fn shard_id(table: &Table, value: &Datum, eval: &EvalContext) -> Result<Opti
         _ => return Ok(None),
     };
     Ok(Some(Shard { table, set }.id()))
-}
-
-pub(in crate::system) fn pg_extension(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let Some(schema) = catalog.namespace(CITUS_SCHEMA) else { return Ok(()) };
-    rows.add(&[
-        ("oid", schema.oid.into()),
-        ("extname", "citus".into()),
-        ("extowner", catalog.access_of_schema(CITUS_SCHEMA).owner.into()),
-        ("extnamespace", PG_CATALOG.into()),
-        ("extrelocatable", false.into()),
-        ("extversion", VERSION.into()),
-    ])
-}
-
-pub(in crate::system) fn pg_available_extensions(
-    catalog: &CatalogSnapshot,
-    rows: &mut Rows,
-) -> Result<()> {
-    rows.add(&[
-        ("name", "citus".into()),
-        ("default_version", VERSION.into()),
-        ("installed_version", catalog.has_schema(CITUS_SCHEMA).then_some(VERSION).into()),
-        ("comment", "distributed tables".into()),
-    ])
 }
 
 pub(in crate::system) fn pg_dist_partition(

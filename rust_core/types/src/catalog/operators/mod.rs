@@ -7,6 +7,7 @@ mod names;
 mod numbers;
 mod texts;
 mod times;
+mod vectors;
 
 use super::Operator;
 use crate::TypeId as T;
@@ -14,7 +15,16 @@ use crate::TypeId as T;
 /// All operators, by OID.
 pub static OPERATORS: &[Operator] = merged!(
     Operator,
-    [arrays::ROWS, json::ROWS, logs::ROWS, names::ROWS, numbers::ROWS, texts::ROWS, times::ROWS]
+    [
+        arrays::ROWS,
+        json::ROWS,
+        logs::ROWS,
+        names::ROWS,
+        numbers::ROWS,
+        texts::ROWS,
+        times::ROWS,
+        vectors::ROWS
+    ]
 );
 
 const fn infix(

@@ -11,6 +11,7 @@ mod patterns;
 mod system;
 mod texts;
 mod times;
+mod vectors;
 mod words;
 
 use super::{Procedure, Volatility};
@@ -31,6 +32,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
         system::ROWS,
         texts::ROWS,
         times::ROWS,
+        vectors::ROWS,
         words::ROWS,
     ]
 );

@@ -1,0 +1,67 @@
+//! The extensions that CREATE EXTENSION knows.
+//!
+//! Their types, functions and views are built in, and work without them. Creating an extension only records it, as a
+//! schema with a reserved name, so that `pg_extension` and dumps show it.
+
+use phantom_types::vector;
+
+use crate::catalog::{CatalogSnapshot, Distribution, Table};
+
+/// The schema whose existence records that a database has the extension `citus`.
+pub const CITUS_SCHEMA: &str = "pg_citus";
+
+/// An extension.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Extension {
+    /// Its name.
+    pub name: &'static str,
+    /// The release whose interface is implemented.
+    pub version: &'static str,
+    /// Its description in `pg_available_extensions`.
+    pub comment: &'static str,
+    /// The schema whose existence records that a database has it.
+    pub marker: &'static str,
+    /// Whether its objects appear in `public` instead of `pg_catalog`.
+    pub is_in_public: bool,
+}
+
+/// All extensions.
+#[rustfmt::skip] // A line a row.
+pub const EXTENSIONS: &[Extension] = &[
+    Extension { name: "citus", version: "12.1-1", comment: "distributed tables", marker: CITUS_SCHEMA, is_in_public: false },
+    Extension { name: "vector", version: "0.8.0", comment: "vector data type and hnsw access method", marker: vector::EXTENSION_MARKER, is_in_public: true },
+    Extension { name: "ruvector", version: "0.8.0", comment: "another name for vector", marker: "pg_ruvector", is_in_public: true },
+];
+
+impl Extension {
+    /// The extension with this name.
+    pub fn named(name: &str) -> Option<&'static Self> {
+        EXTENSIONS.iter().find(|extension| extension.name == name)
+    }
+
+    /// The installed extension that provides the type `vector`.
+    pub fn of_vectors(catalog: &CatalogSnapshot) -> Option<&'static Self> {
+        Self::vector_providers(catalog).next()
+    }
+
+    fn vector_providers(catalog: &CatalogSnapshot) -> impl Iterator<Item = &'static Self> {
+        let all = ["vector", "ruvector"].into_iter().filter_map(Self::named);
+        all.filter(|extension| catalog.has_schema(extension.marker))
+    }
+
+    /// The schema in which its objects appear.
+    pub fn schema(&self, catalog: &CatalogSnapshot) -> &'static str {
+        if self.is_in_public && catalog.has_schema("public") { "public" } else { "pg_catalog" }
+    }
+
+    /// A table or view that keeps it from being dropped.
+    pub(super) fn dependent<'c>(&self, catalog: &'c CatalogSnapshot) -> Option<&'c Table> {
+        let is_last_of_vectors = Self::vector_providers(catalog).eq([self]);
+        catalog.tables().map(|table| &**table).find(|table| {
+            let mut columns = table.columns.iter().filter(|column| !column.is_dropped);
+            table.schema == self.marker
+                || self.marker == CITUS_SCHEMA && table.distribution != Distribution::Local
+                || is_last_of_vectors && columns.any(|column| column.ty.has_vectors())
+        })
+    }
+}

@@ -1,0 +1,83 @@
+//! Extensions, and the rows that `vector` adds to other relations.
+
+use phantom_base::Result;
+use phantom_types::{TypeId, vector};
+
+use super::numbers::TYPES;
+use super::rows::Rows;
+use crate::catalog::{CatalogSnapshot, POSTGRES};
+use crate::schema::{EXTENSIONS, Extension};
+
+const PG_CATALOG: u32 = 11;
+/// The OID of `pg_extension`.
+const RELATION: u32 = 3079;
+/// The OID of `bit[]`.
+const BIT_ARRAY: u32 = 1561;
+
+fn schema_oid(catalog: &CatalogSnapshot, extension: &Extension) -> u32 {
+    catalog.schema_oid(extension.schema(catalog)).unwrap_or(PG_CATALOG)
+}
+
+pub fn pg_extension(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    for extension in EXTENSIONS {
+        let Some(marker) = catalog.namespace(extension.marker) else { continue };
+        rows.add(&[
+            ("oid", marker.oid.into()),
+            ("extname", extension.name.into()),
+            ("extowner", catalog.access_of_schema(extension.marker).owner.into()),
+            ("extnamespace", schema_oid(catalog, extension).into()),
+            ("extrelocatable", false.into()),
+            ("extversion", extension.version.into()),
+        ])?;
+    }
+    Ok(())
+}
+
+pub fn pg_available_extensions(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    EXTENSIONS.iter().try_for_each(|extension| {
+        let installed = catalog.has_schema(extension.marker).then_some(extension.version);
+        rows.add(&[
+            ("name", extension.name.into()),
+            ("default_version", extension.version.into()),
+            ("installed_version", installed.into()),
+            ("comment", extension.comment.into()),
+        ])
+    })
+}
+
+/// The OID of a built-in type's schema. asyncpg looks for `vector` in the schema of its extension.
+pub(super) fn schema_of_type(catalog: &CatalogSnapshot, ty: TypeId) -> u32 {
+    let extension = ty.has_vectors().then(|| Extension::of_vectors(catalog)).flatten();
+    extension.map_or(PG_CATALOG, |extension| schema_oid(catalog, extension))
+}
+
+/// Adds `bit` to `pg_type`, because pgvector's adapter for psycopg fails without that row.
+pub(super) fn add_bit(rows: &mut Rows) -> Result<()> {
+    rows.add(&[
+        ("oid", vector::BIT_OID.into()),
+        ("typname", "bit".into()),
+        ("typnamespace", PG_CATALOG.into()),
+        ("typowner", POSTGRES.into()),
+        ("typlen", (-1).into()),
+        ("typtype", "b".into()),
+        ("typcategory", "V".into()),
+        ("typarray", BIT_ARRAY.into()),
+    ])
+}
+
+/// Adds the extension's types to `pg_depend`, so that `pg_dump` does not dump their definitions.
+pub(super) fn add_members(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let marker = Extension::of_vectors(catalog).and_then(|it| catalog.namespace(it.marker));
+    let Some(marker) = marker else { return Ok(()) };
+    [TypeId::VECTOR, TypeId::VECTOR_ARRAY].into_iter().try_for_each(|ty| {
+        rows.add(&[
+            ("classid", TYPES.into()),
+            ("objid", ty.into()),
+            ("objsubid", 0.into()),
+            ("refclassid", RELATION.into()),
+            ("refobjid", marker.oid.into()),
+            ("refobjsubid", 0.into()),
+            ("deptype", "e".into()),
+        ])
+    })
+}

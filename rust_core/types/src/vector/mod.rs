@@ -1,0 +1,105 @@
+//! pgvector's type `vector`: 1 to 16,000 finite `f32`, with pgvector's errors.
+//!
+//! ```text
+//! distance  the metrics            forms  text, binary and stored forms
+//! ```
+//!
+//! The type's modifier is the number of dimensions.
+
+pub mod distance;
+pub(crate) mod forms;
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use phantom_base::{Error, Result, sqlstate};
+
+use crate::datum::compare_floats;
+
+/// The most dimensions of a vector.
+pub const DIMENSIONS_MAX: usize = 16_000;
+
+/// The OID of `bit`. No value has that type here, but pgvector's clients fail unless they can look it up.
+pub const BIT_OID: u32 = 1560;
+
+/// The schema whose existence records that a database has the extension `vector`.
+pub const EXTENSION_MARKER: &str = "pg_vector";
+
+/// The session's settings for searches of `hnsw` indexes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SearchSettings {
+    /// `hnsw.ef_search`: the number of candidates that a graph is first asked for.
+    pub ef_search: u32,
+    /// `hnsw.max_scan_tuples`: the number of candidates beyond which the table is read instead.
+    pub max_scan_tuples: u32,
+    /// `enable_indexscan`, which pgvector's users turn off for exact results.
+    pub uses_index: bool,
+}
+
+impl Default for SearchSettings {
+    fn default() -> Self {
+        Self { ef_search: 40, max_scan_tuples: 20_000, uses_index: true }
+    }
+}
+
+fn bad_data(message: impl Into<String>) -> Error {
+    Error::new(sqlstate::DATA_EXCEPTION, message)
+}
+
+/// Checks that a vector may have this many dimensions. 22000, 54000.
+pub(crate) fn check_dimensions(count: usize) -> Result<()> {
+    if count > DIMENSIONS_MAX {
+        let message = format!("vector cannot have more than {DIMENSIONS_MAX} dimensions");
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+    }
+    if count == 0 { Err(bad_data("vector must have at least 1 dimension")) } else { Ok(()) }
+}
+
+/// Checks a number of dimensions against a modifier. 22000.
+pub fn check_typmod(count: usize, typmod: i32) -> Result<()> {
+    match usize::try_from(typmod) {
+        Ok(expected) if expected != count => {
+            Err(bad_data(format!("expected {expected} dimensions, not {count}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks that two operands have the same number of dimensions. 22000.
+pub fn check_same(a: usize, b: usize) -> Result<()> {
+    if a == b { Ok(()) } else { Err(bad_data(format!("different vector dimensions {a} and {b}"))) }
+}
+
+/// Refuses NaN and the infinities. 22000.
+pub(crate) fn check_element(value: f32) -> Result<f32> {
+    match value {
+        _ if value.is_finite() => Ok(value),
+        _ if value.is_nan() => Err(bad_data("NaN not allowed in vector")),
+        _ => Err(bad_data("infinite value not allowed in vector")),
+    }
+}
+
+/// The vector of computed elements. 22003 if one has overflowed.
+pub fn computed(elements: impl Iterator<Item = f32>) -> Result<Arc<[f32]>> {
+    let vector: Arc<[f32]> = elements.collect();
+    if vector.iter().all(|value| value.is_finite()) {
+        return Ok(vector);
+    }
+    Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"))
+}
+
+/// The modifier of `vector(dimensions)`. 22023.
+pub(crate) fn pack_typmod(dimensions: i32) -> Result<i32> {
+    let why = match usize::try_from(dimensions) {
+        Ok(1..=DIMENSIONS_MAX) => return Ok(dimensions),
+        Ok(0) | Err(_) => "must be at least 1".to_owned(),
+        Ok(_) => format!("cannot exceed {DIMENSIONS_MAX}"),
+    };
+    Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("dimensions for type vector {why}")))
+}
+
+/// Orders vectors element by element, then the shorter first.
+pub(crate) fn compare(a: &[f32], b: &[f32]) -> Ordering {
+    let mut orders = a.iter().zip(b).map(|(a, b)| compare_floats((*a).into(), (*b).into()));
+    orders.find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
+}
