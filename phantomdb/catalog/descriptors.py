@@ -165,6 +165,8 @@ class Index:
     expressions: tuple[KeyExpression, ...] = ()
     #: Rows of which it is not true have no entries.
     condition: Formula | None = None
+    #: The options of `USING hnsw`, which only the core reads.
+    hnsw: tuple[int | None, ...] | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Index":
@@ -172,7 +174,8 @@ class Index:
         oid, storage_id, name, keys, *flags = fields[:7]
         plain = cls(oid, storage_id, name, tuple((key[0], key[1]) for key in keys), *flags)
         expressions, condition = read_formulas(fields[7:9])
-        return replace(plain, expressions=expressions, condition=condition)
+        hnsw = tuple(fields[9]) if fields[9:] and fields[9] else None
+        return replace(plain, expressions=expressions, condition=condition, hnsw=hnsw)
 
     @property
     def is_plain(self) -> bool:
@@ -195,10 +198,11 @@ class Index:
         """Return what is written of it."""
         flags = [self.is_unique, self.is_constraint, self.nulls_are_equal]
         plain = [self.oid, self.storage_id, self.name, self.keys, *flags]
-        if self.is_plain:
+        if self.is_plain and self.hnsw is None:
             return plain
         condition = self.condition and [self.condition.text, self.condition.shown]
-        return [*plain, [expression.fields() for expression in self.expressions], condition]
+        hnsw = [self.hnsw] if self.hnsw else []
+        return [*plain, [expression.fields() for expression in self.expressions], condition, *hnsw]
 
 
 def read_formulas(fields: Sequence[Any]) -> tuple[tuple[KeyExpression, ...], Formula | None]:

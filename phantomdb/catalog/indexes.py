@@ -45,6 +45,7 @@ class NewIndex:
     nulls_are_equal: bool
     expressions: tuple[KeyExpression, ...] = ()
     condition: Formula | None = None
+    hnsw: tuple[int | None, ...] | None = None
 
     #: The OIDs needed: one for the index, and one for its storage.
     NUMBERS: ClassVar[int] = 2
@@ -54,8 +55,9 @@ class NewIndex:
         """Decode the fields that `rust_core/sql/src/schema/write.rs` writes."""
         name, keys, *flags = fields[:5]
         plain = cls(name, tuple((column, of) for column, of in keys), *flags)
-        expressions, condition = read_formulas(fields[5:])
-        return replace(plain, expressions=expressions, condition=condition)
+        expressions, condition = read_formulas(fields[5:7])
+        hnsw = tuple(fields[7]) if fields[7:] and fields[7] else None
+        return replace(plain, expressions=expressions, condition=condition, hnsw=hnsw)
 
     def added_to(self, table: Table, numbers: Iterator[int]) -> Table:
         """Return `table` with this index. Raises `UndefinedColumn` or `DuplicateTable`."""
@@ -79,6 +81,7 @@ class NewIndex:
             self.nulls_are_equal,
             self.expressions,
             self.condition,
+            self.hnsw,
         )
         return replace(table, indexes=(*table.indexes, index))
 

@@ -12,7 +12,7 @@ import psycopg
 from phantomdb.base.errors import InUse, PhantomError
 from phantomdb.base.world import Clock, Random
 from phantomdb.client.processes import Cluster
-from phantomdb.demo import bank, cache, flights, search, shards, trouble
+from phantomdb.demo import bank, cache, flights, search, shards, trouble, vectors
 from phantomdb.demo.check import Check, Checks
 from phantomdb.demo.load import Loader, compare_counts
 from phantomdb.demo.oracle import Oracle, differences
@@ -119,6 +119,8 @@ class Demo:
         cache.show(cluster, checks)
         output.heading("Search with Elasticsearch's API")
         search.show(cluster, checks)
+        output.heading("Vectors with pgvector's SQL: hours with similar weather")
+        vectors.show(cluster, checks)
         writes = None
         if plan.has_trouble:
             output.heading("Trouble: kill -9 of a leader, during transfers across shards")

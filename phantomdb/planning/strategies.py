@@ -7,7 +7,7 @@ tables but repeat that work. Tasks are limited so that the repetition stays a fr
 from dataclasses import dataclass, replace
 
 from phantomdb.planning import cuts
-from phantomdb.planning.bound.tree import Call, Derived, Join, Query, Rows, Scan
+from phantomdb.planning.bound.tree import Call, Derived, Join, Query, Rows, Scan, Tag
 from phantomdb.planning.cuts import Cut
 from phantomdb.planning.facts import Facts, bare
 from phantomdb.planning.pruning import Scans
@@ -20,6 +20,8 @@ LOCAL_ROWS_MIN = 50_000
 TASKS_MAX = 256
 #: With more than two tasks, the split rows outnumber the repeated ones at least by this factor.
 _SPLIT_PER_REPEATED = 4
+#: The functions of `<->`, `<#>` and `<=>`, by which an `hnsw` index orders rows.
+_DISTANCES = frozenset({9410, 9411, 9412})
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +147,10 @@ def _ends_early(query: Query, facts: Facts) -> bool:
     """Whether a query stops after its first rows, which it takes in any order or by an index."""
     if query.grouping or not query.limit:
         return False
-    first = bare(query.targets[query.sort[0][0]].expr).column if query.sort else None
+    key = bare(query.targets[query.sort[0][0]].expr) if query.sort else None
+    if key and key.tag == Tag.CALL and key.head[0] in _DISTANCES:
+        key = next((it for it in map(bare, key.operands) if it.column), None)
+    first = key.column if key else None
     match query.items:
         case (Scan(relation),) if first:
             return first[0] == relation and first[1] in facts.tables[relation].indexed

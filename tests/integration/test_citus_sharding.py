@@ -1,8 +1,7 @@
 """Acceptance: distributed and reference tables through Citus's functions, on four nodes.
 
-The names of classes and functions are fixed, for people select them. Tests that need vectors
-are absent. Times are recorded as properties of their
-tests, and never asserted.
+The names of classes and functions are fixed, for people select them. Times are recorded as
+properties of their tests, and never asserted.
 """
 
 import random
@@ -19,6 +18,7 @@ from kit.gauges import metric
 from kit.plans import placements, strategies
 from kit.rebalancing import copies, wait_moved
 from kit.spread import rows_by_shard, shard_of, start_shard_groups, wait_spread
+from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, text, top_10
 from psycopg import errors
 
 SCHEMA = """
@@ -218,6 +218,19 @@ class TestDistributedQueries:
                     assert rows(db, "SELECT kind, sum(amount) FROM entries GROUP BY 1") == expected
             transfers.result()
         assert rows(writer, ALL) != sorted(ENTRIES)
+
+    def test_distributed_vector_search(self, sessions):
+        source = Embeddings(dimensions=32)
+        items = Items(source.draw(1_000))
+        sessions[0].execute(f"{TABLE.format(32)}; SELECT create_distributed_table('items', 'id')")
+        items.copy(sessions[0])
+        sessions[0].execute(INDEX)
+        for db, query in zip(sessions, source.draw(len(sessions)), strict=True):
+            db.execute("SET hnsw.ef_search = 50")
+            assert "hnsw" in str(db.execute(f"EXPLAIN {top_10()}", (text(query),)).fetchall())
+            for buckets in (BUCKETS, 20):
+                found = [id_ for (id_,) in db.execute(top_10(buckets), (text(query),))]
+                assert found == items.nearest(query, buckets)
 
 
 class TestReferenceTablesForce:

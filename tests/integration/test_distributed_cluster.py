@@ -1,8 +1,8 @@
 """Acceptance: connections, rows, transactions and errors through psycopg, on three nodes.
 
 The names of classes and functions are fixed, for people select them. The tables are distributed.
-Tests that need vectors are absent. So is a login that is closed for being slow, which takes a
-minute. Times are recorded as properties of their tests, and never asserted.
+A login that is closed for being slow is absent, because it takes a minute.
+Times are recorded as properties of their tests, and never asserted.
 """
 
 import gc
@@ -27,6 +27,7 @@ from kit.frontend import Frontend, startup
 from kit.gauges import metric
 from kit.spread import distribute, rows_by_shard, shard_of, wait_spread
 from kit.steady import settled
+from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, searches, text, top_10
 from psycopg import errors
 from psycopg.types.json import Jsonb
 from psycopg_pool import ConnectionPool
@@ -85,6 +86,14 @@ class TestConnectionManagement:
             assert "PhantomDB" in version
             [(number,)] = db.execute("SHOW server_version_num")
             assert int(number) >= 150_000
+
+    def test_ruvector_extension(self, sessions: list[Connection]) -> None:
+        for db in sessions:
+            db.execute(
+                "CREATE EXTENSION IF NOT EXISTS vector; CREATE EXTENSION IF NOT EXISTS ruvector"
+            )
+            assert {("vector",), ("ruvector",)} <= {*db.execute("SELECT extname FROM pg_extension")}
+            assert db.execute("SELECT '[1,2]'::ruvector <-> '[4,6]'").fetchone() == (5,)
 
     def test_connection_pool_capacity(
         self, steady_cluster: Cluster, gateways: list[Database]
@@ -205,6 +214,15 @@ class TestDataDistribution:
             assert db.execute(TOTALS).fetchone() == (2_000, sum(range(2_000)))
         assert len(rows_by_shard(sessions[0], "items", "k")) == 32
 
+    def test_vector_search(self, sessions: list[Connection]) -> None:
+        items, queries = indexed_vectors(sessions[0])
+        assert set(searches(sessions[0], top_10(), (text(queries[0]),))) == {"hnsw"}
+        for db in sessions:
+            for buckets in (BUCKETS, 100, 10):
+                found = [id_ for (id_,) in db.execute(top_10(buckets), (text(queries[0]),))]
+                assert found == items.nearest(queries[0], buckets)
+                assert len(found) == 10
+
     def test_cross_namespace_isolation(
         self, gateways: list[Database], sessions: list[Connection]
     ) -> None:
@@ -318,6 +336,16 @@ class TestTransactionManagement:
 
 
 class TestErrorHandling:
+    def test_invalid_vector_dimension(self, sessions: list[Connection]) -> None:
+        db = sessions[0]
+        db.execute("ALTER TABLE items ADD embedding vector(3)")
+        db.execute("BEGIN; INSERT INTO items VALUES (1, 1, '[1,2,3]')")
+        with pytest.raises(errors.DataException, match="expected 3 dimensions, not 2") as caught:
+            db.execute("INSERT INTO items VALUES (2, 2, %s)", ("[1,2]",))
+        assert caught.value.sqlstate == "22000"
+        db.execute("ROLLBACK")
+        assert db.execute(ALL).fetchall() == []
+
     def test_duplicate_key_constraint(self, sessions: list[Connection]) -> None:
         sessions[0].execute("ALTER TABLE items ADD UNIQUE (v)")
         sessions[0].execute(INSERT, (1, 10))
@@ -406,6 +434,29 @@ class TestPerformance:
             times_ms.append(1_000 * (time.monotonic() - began))
             assert rows == [(k * k,)]
         record_property("p95_ms", statistics.quantiles(times_ms, n=20)[-1])
+
+    def test_vector_search_performance(
+        self, sessions: list[Connection], record_property: Record
+    ) -> None:
+        items, queries = indexed_vectors(sessions[0])
+        times_ms = []
+        for at, query in enumerate(queries):
+            began = time.monotonic()
+            rows = sessions[at % len(sessions)].execute(top_10(), (text(query),)).fetchall()
+            times_ms.append(1_000 * (time.monotonic() - began))
+            assert {id_ for (id_,) in rows} == set(items.nearest(query))
+        record_property("p95_ms", statistics.quantiles(times_ms, n=20)[-1])
+
+
+def indexed_vectors(db: Connection):
+    """Replace `items` by 1,000 indexed vectors over shards; returns them, and query vectors."""
+    source = Embeddings()
+    items = Items(source.draw(1_000))
+    db.execute(f"DROP TABLE items; {TABLE.format(128)}")
+    distribute(db, "items", "id", shards=4)
+    items.copy(db)
+    db.execute(INDEX)
+    return items, source.draw(40)
 
 
 def pid_of(db: Connection) -> int:

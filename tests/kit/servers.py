@@ -64,19 +64,19 @@ def postgres(**overrides: str) -> Iterator[int]:
 
 
 @contextmanager
-def postgres_server(**overrides: str) -> Iterator[Server]:
-    """Run a fresh PostgreSQL 15; `overrides` are settings."""
+def postgres_server(programs: Path = POSTGRES_BIN, /, **overrides: str) -> Iterator[Server]:
+    """Run a fresh PostgreSQL, by default 15; `overrides` are settings."""
     # Under /tmp: its own user must reach it, and pytest's directories are root's alone.
     with TemporaryDirectory(prefix="phantomdb-oracle-") as top:
         Path(top).chmod(0o755)
         home = Path(top) / "data"
         home.mkdir()
         subprocess.run(["chown", "postgres", str(home)], check=True)
-        initdb = [str(POSTGRES_BIN / "initdb"), "--lc-collate=C", "--lc-ctype=C.UTF-8", "-EUTF8"]
+        initdb = [str(programs / "initdb"), "--lc-collate=C", "--lc-ctype=C.UTF-8", "-EUTF8"]
         run = [*initdb, "-A", "trust", "--no-sync", "-U", "postgres", "-D", str(home)]
         subprocess.run(run, check=True, capture_output=True, user="postgres", group="postgres")
         [port] = free_ports(1, RealWorld.make().random)
-        arguments = [str(POSTGRES_BIN / "postgres"), "-D", str(home), "-p", str(port)]
+        arguments = [str(programs / "postgres"), "-D", str(home), "-p", str(port)]
         for name, value in (SETTINGS | {"unix_socket_directories": str(home)} | overrides).items():
             arguments += ["-c", f"{name}={value}"]
         with (Path(top) / "log").open("wb") as log:

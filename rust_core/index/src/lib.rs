@@ -1,9 +1,10 @@
-//! Indexes that each replica derives from its own rows, and full-text search over them.
+//! Indexes that each replica derives from its own rows, and full-text and vector search over them.
 //!
 //! An index holds the only copy of nothing: whatever is missing or damaged is built again from the rows.
 //!
 //! ```text
 //! derived  keeps immutable segments equal to the rows, whatever the segments contain
+//! vectors  segments of vectors, flat or as HNSW graphs, and the search for neighbours
 //! search   segments of documents, and the queries, sorts and aggregations of one shard
 //! ```
 //!
@@ -11,3 +12,4 @@
 
 pub mod derived;
 pub mod search;
+pub mod vectors;

@@ -8,11 +8,9 @@ use phantom_base::{Error, Map, Nanos, Result};
 use phantom_mvcc::Reader;
 
 use super::refresh::{SAVED_BYTES, STEP_ROWS};
-use super::segment::{ROW_BYTES_MAX, ROWS_MAX, SegmentBuilder};
+use super::segment::{ROWS_MAX, SegmentBuilder};
 use super::{Files, Format, Part, Segment};
 
-/// This many segments of similar size are merged.
-const FAN_IN: usize = 8;
 /// A segment with fewer live rows than this, in percent, is rewritten.
 const LIVE_PERCENT_MIN: usize = 70;
 /// Segments in memory are merged into a file after this long.
@@ -26,32 +24,42 @@ fn live_bytes<B>(part: &Part<B>) -> usize {
 }
 
 /// As many of some parts as fit into one segment, and at least one.
-fn fitting<'a, B: 'a>(parts: impl Iterator<Item = &'a Part<B>>) -> Vec<Part<B>> {
+pub(crate) fn fitting<'a, F: Format>(
+    parts: impl Iterator<Item = &'a Part<F::Body>>,
+) -> Vec<Part<F::Body>> {
     let (mut rows, mut bytes) = (0, 0);
     let fits = parts.take_while(|part| {
         let is_first = rows == 0;
         (rows, bytes) = (rows + part.live_count(), bytes + live_bytes(part));
-        is_first || rows <= ROWS_MAX && bytes <= ROW_BYTES_MAX
+        is_first || rows <= ROWS_MAX && bytes <= F::ROW_BYTES_MAX
     });
     fits.cloned().collect()
 }
 
 /// The maintenance that is due, if any.
-pub(super) fn choose<B>(parts: &[Part<B>], unsaved_ns: Nanos) -> Option<Chosen<B>> {
+pub(super) fn choose<F: Format>(
+    format: &F,
+    parts: &[Part<F::Body>],
+    unsaved_ns: Nanos,
+) -> Option<Chosen<F::Body>> {
+    if let Some(overdue) = format.overdue(parts) {
+        return Some((overdue, true));
+    }
     if unsaved_ns >= SAVE_AFTER_NS {
-        return Some((fitting(parts.iter().filter(|part| !part.segment.is_saved())), true));
+        return Some((fitting::<F>(parts.iter().filter(|part| !part.segment.is_saved())), true));
     }
-    let mut tiers: Map<u32, Vec<&Part<B>>> = Map::new();
-    let is_small =
-        |it: &&Part<B>| it.live_count() <= ROWS_MAX / 2 && live_bytes(it) <= ROW_BYTES_MAX / 2;
+    let mut tiers: Map<u32, Vec<&Part<F::Body>>> = Map::new();
+    let is_small = |it: &&Part<F::Body>| {
+        it.live_count() <= ROWS_MAX / 2 && live_bytes(it) <= F::ROW_BYTES_MAX / 2
+    };
     for part in parts.iter().filter(is_small) {
-        tiers.entry(part.live_count().ilog(FAN_IN)).or_default().push(part);
+        tiers.entry(part.live_count().ilog(F::FAN_IN)).or_default().push(part);
     }
-    if let Some(tier) = tiers.into_values().find(|tier| tier.len() >= FAN_IN) {
-        return Some((fitting(tier.into_iter()), false));
+    if let Some(tier) = tiers.into_values().find(|tier| tier.len() >= F::FAN_IN) {
+        return Some((fitting::<F>(tier.into_iter()), false));
     }
     let is_sparse =
-        |it: &&Part<B>| it.live_count() * 100 < it.segment.row_count() * LIVE_PERCENT_MIN;
+        |it: &&Part<F::Body>| it.live_count() * 100 < it.segment.row_count() * LIVE_PERCENT_MIN;
     parts.iter().find(is_sparse).map(|part| (vec![part.clone()], false))
 }
 
@@ -131,8 +139,8 @@ impl<F: Format> Maintenance<F> {
             let stored = stored.filter(|it| it.version == version).ok_or_else(lost)?;
             builder.add(&self.format, key, version, stored.bytes())?;
         }
-        self.next += STEP_ROWS;
-        if self.next < self.origins.len() {
+        self.next = self.origins.len().min(self.next + STEP_ROWS);
+        if self.next < self.origins.len() || !self.format.work(&mut builder.body)? {
             return Ok(None);
         }
         let mut new = self.builder.take().expect("matched above").finish(&self.format)?;
@@ -153,7 +161,7 @@ impl<F: Format> Maintenance<F> {
         self.origins
             .sort_by_key(|(from, row)| self.parts[*from as usize].segment.key(*row as usize));
         let bytes = self.parts.iter().map(live_bytes).sum();
-        self.builder = Some(SegmentBuilder::new(&*self.format, bytes)?);
+        self.builder = Some(SegmentBuilder::new(self.format.builder(bytes)?));
         Ok(())
     }
 }

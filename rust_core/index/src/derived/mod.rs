@@ -25,6 +25,7 @@ use phantom_base::{Nanos, Result, Timestamp};
 use phantom_lsm::Sight;
 use phantom_mvcc::Reader;
 
+pub(crate) use self::maintain::fitting;
 pub use self::maintain::{Maintenance, Replacement};
 pub use self::notes::Notes;
 pub use self::refresh::Refresh;
@@ -37,6 +38,28 @@ pub trait Format: Send + Sync + 'static {
     type Builder: Send;
     /// An opened body.
     type Body: Send + Sync;
+
+    /// This many segments of similar size are merged.
+    const FAN_IN: usize = 8;
+    /// A segment ends at this many bytes of rows, as `weight` counts them.
+    const ROW_BYTES_MAX: usize = 128 << 20;
+
+    /// The bytes that a row counts for.
+    fn weight(&self, row: &[u8]) -> usize {
+        row.len()
+    }
+    /// Does a bounded part of a merge's work after its last row. Returns whether `finish` may be called.
+    fn work(&self, _builder: &mut Self::Builder) -> Result<bool> {
+        Ok(true)
+    }
+    /// The parts to merge before any others, if the format has a reason of its own.
+    fn overdue(&self, _parts: &[Part<Self::Body>]) -> Option<Vec<Part<Self::Body>>> {
+        None
+    }
+    /// Like `finish`, for a body that begins at this offset of its file.
+    fn finish_at(&self, builder: Self::Builder, _offset: usize) -> Result<Vec<u8>> {
+        self.finish(builder)
+    }
 
     /// Begins a body for about this many bytes of rows.
     fn builder(&self, expected_bytes: usize) -> Result<Self::Builder>;
@@ -143,7 +166,7 @@ impl<B: Send + Sync> Index<B> {
             return None;
         }
         let unsaved_ns = self.unsaved_since.map_or(0, |since| now - since);
-        let parts = maintain::choose(&self.generation.as_ref()?.parts, unsaved_ns)?;
+        let parts = maintain::choose(&**format, &self.generation.as_ref()?.parts, unsaved_ns)?;
         self.is_maintaining = true;
         Some(Maintenance::new(Arc::clone(format), Arc::clone(&self.files), reader.clone(), parts))
     }

@@ -1,4 +1,7 @@
 //! The keys that were written since an index's last refresh.
+//!
+//! Notes may also keep a *history* of the keys that refreshes have taken. Then an index can serve a reader whose
+//! timestamp is not that of its generation.
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Map, Timestamp};
@@ -6,6 +9,8 @@ use phantom_lsm::Sight;
 
 /// Beyond this many bytes of keys, they are dropped and the next refresh compares all rows.
 const BYTES_MAX: usize = 16 << 20;
+/// The size of a history, in bytes.
+const HISTORY_BYTES_MAX: usize = 4 << 20;
 /// The memory that a key takes beside its bytes.
 const KEY_OVERHEAD_BYTES: usize = 32;
 
@@ -18,6 +23,38 @@ struct State {
     lost_until: Option<u64>,
     /// Open intents whose keys are unknown.
     lost_intents: Vec<u64>,
+    history: Option<History>,
+}
+
+/// The keys that refreshes have taken, by timestamp.
+#[derive(Default)]
+struct History {
+    keys: Map<u64, Vec<Vec<u8>>>,
+    bytes: usize,
+    /// Above this timestamp, the history and the notes together have the keys of all versions.
+    floor: u64,
+}
+
+impl History {
+    fn add(&mut self, at: u64, keys: &[Vec<u8>]) {
+        self.bytes += keys.iter().map(|key| size_bytes(key)).sum::<usize>();
+        self.keys.entry(at).or_default().extend_from_slice(keys);
+        while self.bytes > HISTORY_BYTES_MAX
+            && let Some((at, dropped)) = self.keys.pop_first()
+        {
+            self.bytes -= dropped.iter().map(|key| size_bytes(key)).sum::<usize>();
+            self.floor = self.floor.max(at);
+        }
+    }
+}
+
+impl State {
+    fn lose(&mut self, until: u64) {
+        self.lost_until = self.lost_until.max(Some(until));
+        if let Some(history) = &mut self.history {
+            history.floor = history.floor.max(until);
+        }
+    }
 }
 
 /// Shared between the apply worker and an index.
@@ -33,22 +70,55 @@ impl Notes {
         Self(Mutex::new(State { lost_until: Some(missed.0), ..State::default() }))
     }
 
+    /// Like `after`, with a history.
+    pub fn with_history(missed: Timestamp) -> Self {
+        let mut state = State { history: Some(History::default()), ..State::default() };
+        state.lose(missed.0);
+        Self(Mutex::new(state))
+    }
+
+    /// The keys of the versions that just one of two readers sees, unsorted. `None` if some are unknown, or if they
+    /// are more than `count_max`.
+    pub fn between(&self, a: &Sight, b: &Sight, count_max: usize) -> Option<Vec<Vec<u8>>> {
+        let state = self.0.lock();
+        let history = state.history.as_ref()?;
+        let (oldest, differs) = (a.at.min(b.at), |at: &u64| a.sees(*at) != b.sees(*at));
+        let exceptions =
+            [&a.hidden, &a.own, &b.hidden, &b.own].into_iter().flat_map(|it| it.iter());
+        let intents: Vec<u64> =
+            exceptions.copied().filter(|at| *at <= oldest && differs(at)).collect();
+        if oldest < history.floor || intents.iter().any(|at| *at <= history.floor) {
+            return None;
+        }
+        let mut keys = Vec::new();
+        for noted in [&history.keys, &state.keys] {
+            let newer = noted.range(oldest.saturating_add(1)..).filter(|(at, _)| differs(at));
+            for more in newer.map(|(_, it)| it).chain(intents.iter().filter_map(|at| noted.get(at)))
+            {
+                if keys.len() + more.len() > count_max {
+                    return None;
+                }
+                keys.extend_from_slice(more);
+            }
+        }
+        Some(keys)
+    }
+
     /// Notes a version, before any reader can see it. The key is without its relation.
     pub fn add(&self, at: Timestamp, key: &[u8]) {
         let mut state = self.0.lock();
         state.bytes += size_bytes(key);
         state.keys.entry(at.0).or_default().push(key.to_vec());
         if state.bytes > BYTES_MAX {
-            let newest = state.keys.last_key_value().map(|(at, _)| *at);
-            state.lost_until = state.lost_until.max(newest);
+            let newest = state.keys.last_key_value().map_or(at.0, |(at, _)| *at);
+            state.lose(newest);
             (state.keys, state.bytes) = (Map::new(), 0);
         }
     }
 
     /// Notes that any row may have changed, up to a timestamp.
     pub fn lose(&self, until: Timestamp) {
-        let mut state = self.0.lock();
-        state.lost_until = state.lost_until.max(Some(until.0));
+        self.0.lock().lose(until.0);
     }
 
     pub(super) fn has_many(&self) -> bool {
@@ -67,8 +137,10 @@ impl Notes {
         let mut state = self.0.lock();
         let is_open = |at: &u64| !sight.sees(*at) && aborted.binary_search(at).is_err();
         let mut keys = Vec::new();
-        state.keys.retain(|at, noted| {
+        let State { keys: by_time, history, .. } = &mut *state;
+        by_time.retain(|at, noted| {
             if !is_open(at) {
+                history.iter_mut().for_each(|history| history.add(*at, noted));
                 keys.append(noted);
             }
             !noted.is_empty()

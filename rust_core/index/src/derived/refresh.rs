@@ -49,7 +49,7 @@ impl<F: Format> Added<F> {
     fn add(&mut self, files: &Files, key: &[u8], version: Timestamp, row: &[u8]) -> Result<()> {
         let builder = match &mut self.builder {
             Some(builder) => builder,
-            none => none.insert(SegmentBuilder::new(&*self.format, self.expected_bytes)?),
+            none => none.insert(SegmentBuilder::new(self.format.builder(self.expected_bytes)?)),
         };
         builder.add(&self.format, key, version, row)?;
         if builder.is_full() { self.end_segment(files) } else { Ok(()) }

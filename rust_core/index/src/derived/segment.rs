@@ -23,9 +23,8 @@ const MAGIC: &[u8; 8] = b"PDBSEG01";
 const HEADER_BYTES: usize = 32;
 const ENTRY_BYTES: usize = 16;
 
-/// A segment ends at this many rows, or this many bytes of them.
+/// A segment ends at this many rows.
 pub(super) const ROWS_MAX: usize = 1 << 18;
-pub(super) const ROW_BYTES_MAX: usize = 128 << 20;
 
 /// Some rows' keys and versions, and a body over those rows.
 pub struct Segment<B> {
@@ -97,6 +96,17 @@ impl<B> Segment<B> {
     pub fn find(&self, key: &[u8]) -> std::result::Result<usize, usize> {
         binary_search(self.row_count, |row| self.key(row).cmp(key))
     }
+
+    /// Like `find`, for a key that is probably not far behind the row `from`, and certainly not before it.
+    pub fn find_from(&self, from: usize, key: &[u8]) -> std::result::Result<usize, usize> {
+        let (mut low, mut width) = (from, 32);
+        while low + width < self.row_count && self.key(low + width) <= key {
+            (low, width) = (low + width, width * 2);
+        }
+        let found =
+            binary_search(width.min(self.row_count - low), |at| self.key(low + at).cmp(key));
+        found.map(|at| low + at).map_err(|at| low + at)
+    }
 }
 
 /// Like `slice::binary_search_by`, over the positions below `count`.
@@ -121,13 +131,12 @@ pub(super) struct SegmentBuilder<F: Format> {
     entries: Vec<u8>,
     keys: Vec<u8>,
     row_bytes: usize,
-    body: F::Builder,
+    pub body: F::Builder,
 }
 
 impl<F: Format> SegmentBuilder<F> {
-    pub fn new(format: &F, expected_bytes: usize) -> Result<Self> {
-        let body = format.builder(expected_bytes)?;
-        Ok(Self { entries: Vec::new(), keys: Vec::new(), row_bytes: 0, body })
+    pub fn new(body: F::Builder) -> Self {
+        Self { entries: Vec::new(), keys: Vec::new(), row_bytes: 0, body }
     }
 
     /// Adds a row whose key is greater than all before.
@@ -135,18 +144,19 @@ impl<F: Format> SegmentBuilder<F> {
         self.keys.extend_from_slice(key);
         self.entries.extend(version.0.to_le_bytes());
         self.entries.extend((self.keys.len() as u64).to_le_bytes());
-        self.row_bytes += row.len();
+        self.row_bytes += format.weight(row);
         format.add(&mut self.body, row)
     }
 
     pub fn is_full(&self) -> bool {
-        self.entries.len() / ENTRY_BYTES >= ROWS_MAX || self.row_bytes >= ROW_BYTES_MAX
+        self.entries.len() / ENTRY_BYTES >= ROWS_MAX || self.row_bytes >= F::ROW_BYTES_MAX
     }
 
     pub fn finish(self, format: &F) -> Result<Segment<F::Body>> {
         let header = [self.entries.len() / ENTRY_BYTES, self.keys.len(), self.row_bytes];
         let header = header.map(|it| (it as u64).to_le_bytes());
-        let body = format.finish(self.body)?;
+        let body =
+            format.finish_at(self.body, HEADER_BYTES + self.entries.len() + self.keys.len())?;
         let mut bytes =
             [MAGIC, header.as_flattened(), &self.entries, &self.keys, &body, &[0; 8]].concat();
         let (content, sum) = bytes.split_last_chunk_mut::<8>().expect("just appended");
@@ -200,7 +210,9 @@ impl<B> Part<B> {
 pub struct Files {
     fs: Arc<dyn Vfs>,
     dir: PathBuf,
+    /// The indexed relation, and the one that names the files.
     pub(super) relation: RelationId,
+    name: RelationId,
     next: AtomicU64,
 }
 
@@ -223,11 +235,17 @@ pub fn remove_files_except(fs: &dyn Vfs, dir: &Path, kept: &Set<RelationId>) {
 impl Files {
     /// The files of a relation's index. The directory is created with the first of them.
     pub fn new(fs: Arc<dyn Vfs>, dir: &Path, relation: RelationId) -> Self {
-        Self { fs, dir: dir.to_owned(), relation, next: AtomicU64::new(1) }
+        Self { fs, dir: dir.to_owned(), relation, name: relation, next: AtomicU64::new(1) }
+    }
+
+    /// Names the files after another relation number, so that a relation can have several indexes.
+    #[must_use]
+    pub fn numbered(self, number: u32) -> Self {
+        Self { name: RelationId { number, ..self.name }, ..self }
     }
 
     fn path(&self, number: u64) -> PathBuf {
-        self.dir.join(format!("{}-{}-{number}.seg", self.relation.set, self.relation.number))
+        self.dir.join(format!("{}-{}-{number}.seg", self.name.set, self.name.number))
     }
 
     fn open<F: Format>(&self, format: &F, number: u64) -> Result<Segment<F::Body>> {
@@ -243,7 +261,7 @@ impl Files {
     pub(super) fn open_all<F: Format>(&self, format: &F) -> Vec<Segment<F::Body>> {
         let names = self.fs.list(&self.dir).unwrap_or_default();
         let own =
-            names.iter().filter_map(|name| parse_name(name)).filter(|(of, _)| *of == self.relation);
+            names.iter().filter_map(|name| parse_name(name)).filter(|(of, _)| *of == self.name);
         let mut segments = Vec::new();
         for number in own.map(|(_, number)| number).collect::<Set<u64>>() {
             self.next.fetch_max(number.saturating_add(1), Ordering::Relaxed);

@@ -53,7 +53,7 @@ use crate::commit::{self, Records};
 use crate::control::{self, NodeSettings};
 use crate::gateway::{self, Gateway, Parts};
 use crate::health::EPOCH_US;
-use crate::indexes::{self, Indexes, Surroundings};
+use crate::indexes::{self, Indexes, Surroundings, VectorIndexes};
 use crate::leader::{Commits, Input, Shared};
 use crate::replication::{self, Both, Observer, Replication};
 use crate::runtime::real::trim;
@@ -109,6 +109,7 @@ pub struct NodeCore {
     span_resources: Resources,
     remote_reads: RemoteReads,
     indexes: Indexes,
+    vectors: VectorIndexes,
     announcements: carry::Announcements,
     commits: commit::Commits,
     parts: Parts,
@@ -228,8 +229,10 @@ impl NodeCore {
         shared.random = SeededRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.clock = Some(Arc::clone(&clock));
-        let indexes =
-            Indexes::new(Surroundings::beside(&shared, fs, &runtime, &clock, written), dir);
+        shared.indexes = written.clone();
+        let around = Surroundings::beside(&shared, fs, &runtime, &clock, written);
+        let (vectors, indexes) =
+            (VectorIndexes::new(around.clone(), dir), Indexes::new(around, dir));
         let remote_reads = RemoteReads::new(&runtime, of_query.clone());
         let span_resources =
             Resources::beside(&mut shared, &runtime, &clock, remote_reads.fetchers());
@@ -244,6 +247,7 @@ impl NodeCore {
             span_resources,
             remote_reads,
             indexes,
+            vectors,
             announcements: carry::Announcements::new(&runtime),
             commits: commit::Commits::new(parts),
             rendered: runtime.mailbox(),
@@ -385,6 +389,7 @@ impl NodeCore {
         self.poll_shard_work(now);
         self.report_shard_work(now);
         self.indexes.poll(&self.replication, now, &mut self.pending.rows);
+        moved |= self.poll_vectors(now);
         let parts_wait = self.flush();
         let retry = (parts_wait || self.barriers.has_waiting()).then_some(now + ASK_AGAIN_NS);
         let wake = [
@@ -397,6 +402,17 @@ impl NodeCore {
             retry,
         ];
         (now, moved, wake.into_iter().flatten().min())
+    }
+
+    /// Maintains the vector indexes, and answers the sessions that wait for one. Returns whether any was answered.
+    fn poll_vectors(&mut self, now: Nanos) -> bool {
+        self.vectors.poll(&self.replication, now, self.sessions.awaits_builds());
+        let built = self.sessions.take_built(|index| self.vectors.is_built(index));
+        for id in &built {
+            let (sessions, mut below) = self.split(now);
+            sessions.end_build(&mut below, *id);
+        }
+        !built.is_empty()
     }
 
     fn split(&mut self, now: Nanos) -> (&mut Sessions, Below<'_>) {

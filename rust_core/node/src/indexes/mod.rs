@@ -5,9 +5,11 @@
 //!
 //! ```text
 //! watcher  notes written keys as batches are applied     searches  requests of the control plane, points in time
+//! vectors  the `hnsw` indexes, which are scheduled on their own
 //! ```
 
 mod searches;
+mod vectors;
 mod watcher;
 
 use std::path::{Path, PathBuf};
@@ -23,6 +25,7 @@ use phantom_sql::execute::layout_of;
 use phantom_vfs::Vfs;
 
 use self::searches::Searches;
+pub use self::vectors::VectorIndexes;
 pub use self::watcher::Watcher;
 use crate::catalog::{Catalog, group_of_set};
 use crate::control;
@@ -60,6 +63,7 @@ struct Open {
 }
 
 /// What indexes need of their node.
+#[derive(Clone)]
 pub struct Surroundings {
     /// The disk.
     pub fs: Arc<dyn Vfs>,

@@ -16,6 +16,7 @@ use super::{ENTRY_BYTES_MAX, RequestId};
 use crate::cache::{Bounds, Cache};
 use crate::catalog::Catalog;
 use crate::commit::Records;
+use crate::indexes::Watcher;
 
 /// The size limit of a cached plan's encoded tree, in bytes. A decoded plan takes several times as
 /// much, and statements with many rows are seldom sent twice.
@@ -38,6 +39,8 @@ pub struct Shared {
     /// How many deadlocks across groups were broken here.
     pub deadlocks: u64,
     pub(crate) catalog: Catalog,
+    /// The vector indexes of this node's replicas.
+    pub(crate) indexes: Watcher,
     /// Memory limits and accounting for queries.
     pub memory: QueryMemory,
     plans: Cache<u128, Arc<Planned>>,
@@ -74,6 +77,7 @@ impl Shared {
             horizon,
             commits: Arc::default(),
             catalog,
+            indexes: Watcher::default(),
             memory,
             plans: Cache::new(PLANS),
             next_request: 1,

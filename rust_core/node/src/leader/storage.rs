@@ -7,11 +7,14 @@ use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
 use phantom_sql::bound::LockStrength;
 use phantom_sql::catalog::Table;
-use phantom_sql::execute::{Fetch, KeySpan, RowSource, RowWrite, ScannedRow, Storage, StoredRow};
+use phantom_sql::execute::{
+    Fetch, KeySpan, Neighbours, RowSource, RowWrite, ScannedRow, Storage, StoredRow, VectorSearch,
+};
 
 use super::transactions::locks::mode_of;
 use super::transactions::schema::schema_key_in;
 use crate::catalog::schema_value;
+use crate::indexes::Watcher;
 
 /// The relation of a local table's rows, or of its index's entries.
 pub fn relation_of(table: &Table) -> RelationId {
@@ -45,6 +48,8 @@ pub struct GroupStorage {
     /// For deferred constraints, which read the newest rows: the transaction's snapshot, and whether `get` has
     /// missed a row that it has.
     earlier: Option<(View, AtomicBool)>,
+    /// The vector indexes that it may search.
+    indexes: Option<Watcher>,
 }
 
 /// Rows locked by other transactions, by full key, each with the weakest mode that conflicts.
@@ -70,10 +75,27 @@ impl GroupStorage {
                 is_snapshot: false,
                 beside: Some((view.stored().sight().clone(), AtomicBool::new(false))),
                 earlier: None,
+                indexes: None,
             })
         });
         let earlier = earlier.map(|snapshot| (snapshot, AtomicBool::new(false)));
-        Self { set, view, taken, intents, newest, is_snapshot, beside: None, earlier }
+        Self {
+            set,
+            view,
+            taken,
+            intents,
+            newest,
+            is_snapshot,
+            beside: None,
+            earlier,
+            indexes: None,
+        }
+    }
+
+    /// Lets it search the vector indexes of this node.
+    #[must_use]
+    pub(crate) fn searching(self, indexes: &Watcher) -> Self {
+        Self { indexes: Some(indexes.clone()), ..self }
     }
 
     /// Whether a deferred constraint check has missed a row that was deleted since the snapshot.
@@ -178,6 +200,10 @@ impl Storage for GroupStorage {
         let keys = self.view.written(&relation.prefix(), &relation.end());
         let keys = keys.map(|key| key.get(prefix..).unwrap_or_default().to_vec());
         self.intents.is_empty().then(|| keys.collect())
+    }
+
+    fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        self.indexes.as_ref()?.nearest(self.relation(table), &self.view, search)
     }
 
     fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {

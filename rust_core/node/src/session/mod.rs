@@ -157,6 +157,7 @@ pub struct Sessions {
     cancels: Vec<(u32, Identity)>,
     /// Sessions that wait for a barrier on the catalog's group.
     catalog_waits: Vec<CatalogWait>,
+    build_waits: Vec<decisions::builds::BuildWait>,
     /// The last version given to a transaction's private catalog. No applied catalog has such a version.
     own_catalogs: u64,
     /// The source of randomness for volatile functions.
@@ -209,6 +210,7 @@ impl Sessions {
             clock: None,
             cancels: Vec::new(),
             catalog_waits: Vec::new(),
+            build_waits: Vec::new(),
             own_catalogs: OWN_CATALOGS,
             random: SeededRandom::new(node.into()),
             logins: Logins::new(Vec::new(), [0; 32]),

@@ -343,7 +343,7 @@ impl Sessions {
             // Without a leader, the local catalog must suffice.
             (Awaited::Login, _) => self.answer_login(below, id),
             // The change is committed even if the barrier failed.
-            (Awaited::Commit, _) => self.on_commit_applied(below, id),
+            (Awaited::Commit, _) => self.end_commit(below, id),
             (
                 Awaited::Text(Wanted::Again) | Awaited::Decision | Awaited::TableLocks,
                 Err(error),

@@ -44,6 +44,8 @@ pub struct Session {
     pub given_up: Arc<AtomicBool>,
     /// A statement that is being bound again, with its parameters.
     pub again: Option<Again>,
+    /// The storage ids of the `hnsw` indexes that it has created since its last committed schema change.
+    pub new_indexes: Vec<u32>,
     pub event: Option<SessionEvent>,
     /// Caches the finding that the session's role is a superuser.
     pub almighty: Almighty,
@@ -197,6 +199,7 @@ impl Session {
             preparing: 0,
             given_up: Arc::default(),
             again: None,
+            new_indexes: Vec::new(),
             event: None,
             almighty: None,
             has_changed_prefixes: false,

@@ -131,6 +131,8 @@ pub struct Resources {
     pub memory: QueryMemory,
     /// The SQL workers.
     pub runtime: Arc<Runtime>,
+    /// The vector indexes of this node's replicas.
+    pub(crate) indexes: crate::indexes::Watcher,
     /// Reads of remote shards.
     pub fetchers: Fetchers,
     /// The clock of EXPLAIN ANALYZE.
@@ -545,6 +547,7 @@ impl Resources {
             engine: Arc::clone(&leaders.engine),
             horizon: Arc::clone(&leaders.horizon),
             catalog: leaders.catalog.clone(),
+            indexes: leaders.indexes.clone(),
             memory: leaders.memory.clone(),
             runtime: Arc::clone(runtime),
             clock: Arc::clone(clock),

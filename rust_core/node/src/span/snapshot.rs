@@ -179,7 +179,8 @@ impl Fences {
                     check = Some((tables, seen.stored().clone()));
                 }
                 let level = (snapshot.is_some(), None);
-                let mut local = GroupStorage::over(set, (seen, newest), taken, intents, level);
+                let mut local = GroupStorage::over(set, (seen, newest), taken, intents, level)
+                    .searching(&context.node.indexes);
                 newest_sets
                     .extend(local.take_newest().map(|it| (set, SetStorage::Local(it.into()))));
                 sets.insert(set, SetStorage::Local(local.into()));

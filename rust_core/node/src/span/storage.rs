@@ -10,7 +10,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};
 use phantom_sql::bound::LockStrength;
 use phantom_sql::catalog::Table;
-use phantom_sql::execute::{Fetch, KeySpan, RowSource, ScannedRow, Storage, StoredRow};
+use phantom_sql::execute::{
+    Fetch, KeySpan, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch,
+};
 
 use super::remote::{Fetcher, RemoteStorage};
 use crate::leader::GroupStorage;
@@ -157,6 +159,22 @@ impl Storage for ShardedStorage {
         }
         keys.sort_unstable();
         Some(keys)
+    }
+
+    fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        let mut by_set: Map<u32, Vec<Vec<u8>>> = Map::new();
+        for key in search.among.unwrap_or_default() {
+            by_set.entry(table.set_of(key)).or_default().push(key.clone());
+        }
+        let mut all = Neighbours::default();
+        for set in table.read_sets() {
+            let among = search.among.map(|_| by_set.get(&set).map_or(&[][..], Vec::as_slice));
+            all.merge(
+                self.sets.get(&set)?.rows().nearest(table, VectorSearch { among, ..search })?,
+                search.count,
+            );
+        }
+        Some(all)
     }
 
     fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {

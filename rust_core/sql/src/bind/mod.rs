@@ -40,6 +40,7 @@ mod from;
 mod function;
 mod grant;
 mod grouping;
+mod hnsw;
 #[cfg(test)]
 mod hostile;
 mod index;

@@ -4,6 +4,7 @@
 //! node may append fields, which an older one skips. Python reads the same bytes
 //! (`phantomdb/catalog/descriptors.py`).
 
+mod hnsw;
 mod prefixes;
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use phantom_base::{Error, Set, sqlstate};
 use phantom_types::{Datum, KEPT_SCHEMA, NO_TYPMOD, TypeId, format};
 
 use super::{Access, Check, Collation, Comment, Distribution, ForeignKey, Index, Sequence, View};
+pub use hnsw::Hnsw;
 pub use prefixes::KeyPrefixes;
 
 /// The format number of a table whose rows are written by themselves alone.

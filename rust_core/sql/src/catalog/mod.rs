@@ -16,7 +16,7 @@ mod view;
 
 pub(crate) use check::REGCLASS_CAST;
 pub use collation::Collation;
-pub use descriptor::{Column, ColumnDefault, Identity, KeyPrefixes, Table};
+pub use descriptor::{Column, ColumnDefault, Hnsw, Identity, KeyPrefixes, Table};
 pub use distribution::{Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, Sharding};
 pub use enumeration::Enumeration;
 pub(crate) use namespace::CATALOG_SET;

@@ -9,7 +9,7 @@ use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_types::TypeId;
 
-use super::descriptor::{Table, counted, skip};
+use super::descriptor::{Hnsw, Table, counted, skip};
 use super::{Collation, Distribution};
 
 /// An index, or what keeps a UNIQUE constraint.
@@ -33,6 +33,8 @@ pub struct Index {
     pub expressions: Vec<KeyExpression>,
     /// WHERE: rows of which it is not true have no entries.
     pub condition: Option<Formula>,
+    /// `USING hnsw`: the index has no entries, and replicas derive it from the rows.
+    pub hnsw: Option<Hnsw>,
 }
 
 /// A column of an index. Its order is what DDL says of it; entries ascend, whatever it is.
@@ -257,13 +259,14 @@ impl Index {
     }
 
     /// Writes [oid, storage id, name, [[column, flags]..], unique, constraint, nulls are equal], and if it is
-    /// not plain [expression..] and its condition or null. The flags of a column are 1: descending, 2: NULLs
-    /// first.
+    /// not plain [expression..] and its condition or null, then the options of `hnsw`. The flags of a column
+    /// are 1: descending, 2: NULLs first.
     ///
     /// # Errors
     /// Those of the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        out.array(if self.is_plain() { 7 } else { 9 })?;
+        let is_short = self.is_plain() && self.hnsw.is_none();
+        out.array(if is_short { 7 } else { 9 + u64::from(self.hnsw.is_some()) })?;
         out.u32(self.oid)?.u32(self.storage_id)?.str(&self.name)?;
         out.array(self.keys.len() as u64)?;
         for key in &self.keys {
@@ -272,11 +275,10 @@ impl Index {
             out.array(2)?.u16(key.column)?.u8(descending | nulls_first)?;
         }
         out.bool(self.is_unique)?.bool(self.is_constraint)?.bool(self.nulls_are_equal)?;
-        if self.is_plain() {
-            Ok(())
-        } else {
-            write_formulas(&self.expressions, self.condition.as_ref(), out)
+        if !is_short {
+            write_formulas(&self.expressions, self.condition.as_ref(), out)?;
         }
+        self.hnsw.map_or(Ok(()), |hnsw| hnsw.write(out))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -305,8 +307,9 @@ impl Index {
         if keys.iter().filter(|key| key.column == 0).count() != expressions.len() {
             return Err(DecodeError::message("an index has as many expressions as it says"));
         }
-        skip(input, fields, if fields > 7 { 9 } else { 7 })?;
-        let index = Self { oid, storage_id, name, keys, is_unique, ..Self::default() };
+        let hnsw = if fields > 9 { Hnsw::read(input)? } else { None };
+        skip(input, fields, 10)?;
+        let index = Self { oid, storage_id, name, keys, is_unique, hnsw, ..Self::default() };
         Ok(Self { is_constraint, nulls_are_equal, expressions, condition, ..index })
     }
 }

@@ -140,7 +140,7 @@ impl Indexes {
         formulas: &[IndexFormulas],
         is_meant: impl Fn(&Index) -> bool,
     ) -> Self {
-        let meant = table.indexes.iter().filter(|index| is_meant(index));
+        let meant = table.indexes.iter().filter(|index| index.hnsw.is_none() && is_meant(index));
         let kept = meant.map(|index| KeptIndex {
             index: index.clone(),
             relation: index.relation(table).into(),

@@ -27,7 +27,7 @@ mod tests;
 pub(crate) use check::check_row;
 pub use explain::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use fragment::{Finished, Fragment, FragmentInput, Step};
-pub use op::{Exchange, Gathered};
+pub use op::{Exchange, Gathered, Neighbours, VectorSearch};
 pub(crate) use program::is_equality;
 pub use program::same_keys;
 
@@ -111,6 +111,11 @@ pub trait Storage: Send + Sync {
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
         self.scan(table, start, end)
+    }
+
+    /// Searches an `hnsw` index. `None` if the index cannot serve this snapshot, as while it is being built.
+    fn nearest(&self, _table: &Table, _search: VectorSearch<'_>) -> Option<Neighbours> {
+        None
     }
 
     /// The connection to the other parts of a distributed plan, if the query is a part of one.

@@ -129,6 +129,8 @@ pub struct NewIndex {
     pub expressions: Vec<KeyExpression>,
     /// WHERE.
     pub condition: Option<Formula>,
+    /// `USING hnsw`.
+    pub hnsw: Option<crate::catalog::Hnsw>,
 }
 
 impl NewIndex {

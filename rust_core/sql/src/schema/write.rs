@@ -213,7 +213,8 @@ impl NewIndex {
     /// [name, [[column, flags]..], unique, constraint, nulls are equal], and if it is not plain what it is
     /// over as its descriptor has it; the flags of a column are 1: descending, 2: NULLs first.
     fn write(&self, names: &mut Names<'_>, out: &mut Out<'_>) -> Written {
-        out.array(if self.is_plain() { 5 } else { 7 })?;
+        let is_short = self.is_plain() && self.hnsw.is_none();
+        out.array(if is_short { 5 } else { 7 + u64::from(self.hnsw.is_some()) })?;
         if self.name.is_empty() {
             let label = if self.is_constraint { "key" } else { "idx" };
             out.str(&names.free(&self.key_names().join("_"), label))?;
@@ -226,8 +227,10 @@ impl NewIndex {
             out.array(2)?.str(&key.column)?.u8(flags)?;
         }
         out.bool(self.is_unique)?.bool(self.is_constraint)?.bool(self.nulls_are_equal)?;
-        let condition = self.condition.as_ref();
-        if self.is_plain() { Ok(()) } else { write_formulas(&self.expressions, condition, out) }
+        if !is_short {
+            write_formulas(&self.expressions, self.condition.as_ref(), out)?;
+        }
+        self.hnsw.map_or(Ok(()), |hnsw| hnsw.write(out))
     }
 }
 

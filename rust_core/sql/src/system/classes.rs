@@ -8,12 +8,13 @@ use std::sync::OnceLock;
 use phantom_base::{Result, Set};
 use phantom_types::{TEMPORARY, TypeId, is_temporary, quoted};
 
-use super::numbers::{BTREE, HEAP, constraint_of, index_of};
+use super::extensions::{hnsw_class, hnsw_clause};
+use super::numbers::{BTREE, HEAP, HNSW, constraint_of, index_of};
 use super::rows::{Cell, Rows, texts};
 use super::types::{collation_of, facts, operator_class};
 use super::{relations, sequences};
 use crate::catalog::{
-    CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Identity, IndexKey,
+    CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Hnsw, Identity, IndexKey,
     KeyExpression, Referential, Table,
 };
 
@@ -63,6 +64,9 @@ pub(super) struct ShownIndex<'t> {
     pub keys: Vec<(IndexKey, Cow<'t, Column>)>,
     expressions: &'t [KeyExpression],
     condition: Option<&'t Formula>,
+    hnsw: Option<Hnsw>,
+    /// What precedes the name of an extension's operator class.
+    pub qualifier: &'static str,
     pub is_primary: bool,
     pub is_unique: bool,
     /// Whether it keeps a constraint, as that of a primary key does.
@@ -90,6 +94,8 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         keys: table.primary_key.iter().filter_map(ascending).collect(),
         expressions: &[],
         condition: None,
+        hnsw: None,
+        qualifier: "",
         is_primary: true,
         is_unique: true,
         is_constraint: true,
@@ -102,6 +108,8 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         keys: index.parts().filter_map(key).collect(),
         expressions: &index.expressions,
         condition: index.condition.as_ref(),
+        hnsw: index.hnsw,
+        qualifier: "",
         is_primary: false,
         is_unique: index.is_unique,
         is_constraint: index.is_constraint,
@@ -163,6 +171,12 @@ impl ShownIndex<'_> {
         let condition = condition.map_or_else(String::new, |text| format!(" WHERE {text}"));
         let nulls = if self.nulls_are_equal { " NULLS NOT DISTINCT" } else { "" };
         let (index, name, keys) = (quoted(self.name), quoted(&table.name), keys.join(", "));
+        if let Some(hnsw) = self.hnsw {
+            return format!(
+                "CREATE INDEX {index} ON {schema}{name} {}",
+                hnsw_clause(hnsw, &keys, self.qualifier)
+            );
+        }
         format!(
             "CREATE {unique}INDEX {index} ON {schema}{name} USING btree ({keys}){nulls}{condition}"
         )
@@ -285,12 +299,16 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("relreplident", identity.into()),
         ])?;
         for index in indexes_of(table) {
+            let options = index.hnsw.into_iter().flat_map(Hnsw::options);
+            let options: Vec<String> =
+                options.map(|(name, value)| format!("{name}={value}")).collect();
             rows.add(&[
                 ("oid", index.oid.into()),
                 ("relname", index.name.into()),
                 ("relowner", table.access.owner.into()),
                 ("relnamespace", schema(catalog, table).into()),
-                ("relam", BTREE.into()),
+                ("relam", if index.hnsw.is_some() { HNSW } else { BTREE }.into()),
+                ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
                 ("relfilenode", index.storage_id.into()),
                 // How many rows have a condition is not known.
                 ("reltuples", count.filter(|_| index.condition.is_none()).unwrap_or(0.0).into()),
@@ -375,6 +393,9 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let expressions = expressions.collect::<Vec<_>>().join(", ");
             let expressions = (!expressions.is_empty()).then_some(expressions);
             let condition = index.condition.map(|condition| condition.text(table, false));
+            let class = |of: &Column| {
+                index.hnsw.map_or_else(|| operator_class(of.ty), |it| hnsw_class(it.metric))
+            };
             let option =
                 |key: &IndexKey| i64::from(key.descending) | i64::from(key.nulls_first) << 1;
             rows.add(&[
@@ -387,7 +408,7 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("indisprimary", index.is_primary.into()),
                 ("indkey", index.numbers(|key, _| key.column.into())),
                 ("indcollation", index.numbers(|_, of| collation_of(of.ty, of.collation).into())),
-                ("indclass", index.numbers(|_, column| operator_class(column.ty).into())),
+                ("indclass", index.numbers(|_, column| class(column).into())),
                 ("indoption", index.numbers(|key, _| option(key))),
                 ("indexprs", expressions.as_deref().into()),
                 ("indpred", condition.as_deref().into()),

@@ -4,7 +4,7 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_types::SCHEMAS;
 
-use super::numbers::{AUTHIDS, BTREE, HEAP, SCHEMAS as NAMESPACES, TYPES};
+use super::numbers::{AUTHIDS, BTREE, HEAP, HNSW, SCHEMAS as NAMESPACES, TYPES};
 use super::rows::{Cell, Rows, texts};
 use crate::catalog::{Attribute, CatalogSnapshot, Membership, Role};
 
@@ -205,7 +205,7 @@ pub fn pg_shadow(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// Those that tables and their keys have here.
 pub fn pg_am(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let kinds = [(HEAP, "heap", 3, "t"), (BTREE, "btree", 330, "i")];
+    let kinds = [(HEAP, "heap", 3, "t"), (BTREE, "btree", 330, "i"), (HNSW, "hnsw", 0, "i")];
     kinds.into_iter().try_for_each(|(oid, name, handler, kind)| {
         rows.add(&[
             ("oid", oid.into()),

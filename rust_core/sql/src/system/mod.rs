@@ -204,7 +204,8 @@ pub fn definition(catalog: &CatalogSnapshot, of: Definition, names: &Dictionary)
         }
         Definition::View(oid) => classes::view_definition(catalog.table_by_oid(oid)?),
         Definition::Index { oid, brief } => {
-            let (table, index) = index(catalog, oid)?;
+            let (table, mut index) = index(catalog, oid)?;
+            index.qualifier = if names.hides_extension() { "public." } else { "" };
             Some(names.named(&index.definition(table, brief)))
         }
         Definition::IndexColumn { oid, column, brief } => {

@@ -26,6 +26,8 @@ pub const CONSTRAINTS: u32 = 2606;
 pub const HEAP: u32 = 2;
 /// The access method of indexes.
 pub const BTREE: u32 = 403;
+/// The access method of vector indexes.
+pub const HNSW: u32 = 9460;
 
 /// The index of a table's primary key.
 pub fn index_of(table: u32) -> u32 {

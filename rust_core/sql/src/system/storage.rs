@@ -9,7 +9,7 @@ use phantom_types::{Dictionary, EncodedRows};
 use super::relations::NOBODYS;
 use crate::bound::LockStrength;
 use crate::catalog::Table;
-use crate::execute::{Fetch, RowSource, ScannedRow, Storage, StoredRow};
+use crate::execute::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
 
 /// The rows of those that a query reads, by OID; they stay the same as long as it runs.
 #[derive(Default)]
@@ -66,6 +66,10 @@ impl Storage for Before<'_> {
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
         self.stored.is_as_new_as(table)
+    }
+
+    fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        self.stored.nearest(table, search)
     }
 
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {

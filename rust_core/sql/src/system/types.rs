@@ -11,7 +11,7 @@ use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, O
 use phantom_types::{Category, FIRST_USER_OID, TypeId};
 
 use super::classes::is_text;
-use super::extensions::{add_bit, schema_of_type};
+use super::extensions::{add_bit, add_hnsw_classes, schema_of_type};
 use super::rows::Rows;
 use crate::catalog::{CatalogSnapshot, Collation, POSTGRES};
 
@@ -201,7 +201,7 @@ pub fn pg_opclass(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("opcintype", (*ty).into()),
         ])?;
     }
-    Ok(())
+    add_hnsw_classes(rows)
 }
 
 /// The operators of indexes, by what they say of an order.

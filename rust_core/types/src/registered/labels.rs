@@ -53,7 +53,7 @@ impl Dictionary {
     }
 
     /// Whether the extension `vector` is in a schema outside the search path, as it is for `pg_dump`.
-    fn hides_extension(&self) -> bool {
+    pub fn hides_extension(&self) -> bool {
         self.path.as_ref().is_some_and(|path| path.iter().all(|schema| schema != "public"))
             && self.schema("public").and(self.schema(vector::EXTENSION_MARKER)).is_some()
     }

@@ -65,16 +65,23 @@ fn sum<E: Element>(a: &[f32], b: &[E], term: impl Fn(f32, f32) -> f32) -> f32 {
             lanes[lane] += term(a[lane], b[lane].value());
         }
     }
+    for width in [8, 4, 2, 1] {
+        for lane in 0..width {
+            lanes[lane] += lanes[lane + width];
+        }
+    }
     let rest = a_rest.iter().zip(b_rest).map(|(a, b)| term(*a, b.value()));
-    lanes.into_iter().chain(rest).fold(0.0, |sum, term| sum + term)
+    rest.fold(lanes[0], |sum, term| sum + term)
 }
 
 /// The square of the Euclidean distance.
+#[inline]
 pub fn l2_squared<E: Element>(a: &[f32], b: &[E]) -> f32 {
     sum(a, b, |a, b| (a - b) * (a - b))
 }
 
 /// The inner product.
+#[inline]
 pub fn inner_product<E: Element>(a: &[f32], b: &[E]) -> f32 {
     sum(a, b, |a, b| a * b)
 }

@@ -13,7 +13,8 @@ use phantom_types::{
     TimeZone,
 };
 
-pub fn write_eval(eval: &EvalContext, out: &mut Out<'_>) -> Written {
+/// The settings of vector searches are sent only if a statement has `hnsw` indexes, which no older peer can have.
+pub fn write_eval(eval: &EvalContext, has_hnsw: bool, out: &mut Out<'_>) -> Written {
     let output = match eval.format.date_output {
         DateOutput::Iso => 0,
         DateOutput::Sql => 1,
@@ -34,9 +35,13 @@ pub fn write_eval(eval: &EvalContext, out: &mut Out<'_>) -> Written {
     };
     let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
     let database = eval.format.names.database();
-    let has_path = path.is_some() || asker.is_some() || database.is_some();
+    let hnsw = Some(eval.format.hnsw).filter(|it| has_hnsw && *it != SearchSettings::default());
+    let has_database = database.is_some() || hnsw.is_some();
+    let has_path = path.is_some() || asker.is_some() || has_database;
     let has_more = eval.format.bytea_output != BytesOutput::Hex || interval != 0 || has_path;
-    out.array(if database.is_some() {
+    out.array(if hnsw.is_some() {
+        12
+    } else if database.is_some() {
         11
     } else if asker.is_some() {
         10
@@ -68,18 +73,21 @@ pub fn write_eval(eval: &EvalContext, out: &mut Out<'_>) -> Written {
     }
     match asker {
         Some(asker) => drop(out.u32(asker)?),
-        None if database.is_some() => drop(out.null()?),
+        None if has_database => drop(out.null()?),
         None => {}
     }
-    if let Some(database) = database {
-        out.u32(database)?;
+    if has_database {
+        out.encode(database)?;
+    }
+    if let Some(SearchSettings { ef_search, max_scan_tuples, uses_index }) = hnsw {
+        out.encode((ef_search, max_scan_tuples, uses_index))?;
     }
     Ok(())
 }
 
 pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     let fields = counted(input)?;
-    if ![6, 8, 9, 10, 11].contains(&fields) {
+    if ![6, 8, 9, 10, 11, 12].contains(&fields) {
         return Err(Wrong::message(format!("settings of {fields} fields")));
     }
     let (transaction_time, statement_time) = (input.i64()?, input.i64()?);
@@ -127,7 +135,8 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     } else if fields > 9 {
         input.null()?;
     }
-    let database = if fields > 10 { Some(input.u32()?) } else { None };
+    let database = if fields > 10 { input.decode()? } else { None };
+    let hnsw = if fields > 11 { read_hnsw(input)? } else { SearchSettings::default() };
     Ok(EvalContext {
         transaction_time,
         statement_time,
@@ -138,7 +147,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
             extra_float_digits,
             interval_output,
             bytea_output,
-            hnsw: SearchSettings::default(),
+            hnsw,
             names: Dictionary::default().along(path).asked_by(asker).in_database(database),
         }),
         // For any other database, the leader fills in the name from its catalog.
@@ -147,6 +156,11 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
         meter: phantom_types::Meter::default(),
         draws: phantom_types::Draws::default(),
     })
+}
+
+fn read_hnsw(input: &mut Decoder<'_>) -> Read<SearchSettings> {
+    let (ef_search, max_scan_tuples, uses_index) = input.decode()?;
+    Ok(SearchSettings { ef_search, max_scan_tuples, uses_index })
 }
 
 pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {

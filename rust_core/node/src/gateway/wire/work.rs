@@ -22,7 +22,9 @@ pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
         Work::Query(query) => {
             out.array(6)?.u8(0)?.bool(query.is_point)?;
             write_call(&query.call, has_tree, out)?;
-            write_eval(&query.eval, out)
+            let has_hnsw = matches!(&query.call, Call::Local { planned, .. }
+                if planned.tables.iter().any(|table| table.has_hnsw()));
+            write_eval(&query.eval, has_hnsw, out)
         }
         Work::Commit(tables) => write_tables(tables, out.array(2)?.u8(3)?),
         Work::Shard(work) => write_request(work, out.array(2)?.u8(7)?),

@@ -232,13 +232,10 @@ impl GroupLeader {
         let check = (!check.is_empty()).then(|| (check, view.stored().clone()));
         let settles = matches!(planned.query.command, Command::Settle(_));
         let earlier = settles.then(|| self.snapshot_view(context, request)).flatten();
-        let storage = Arc::new(GroupStorage::over(
-            self.set(),
-            (view, newest),
-            taken,
-            intents,
-            (has_snapshot, earlier),
-        ));
+        let storage = Arc::new(
+            GroupStorage::over(self.set(), (view, newest), taken, intents, (has_snapshot, earlier))
+                .searching(&context.shared.indexes),
+        );
         self.steps_job(request).storage = Some(Arc::clone(&storage));
         let input = Some(Box::new(input));
         let running = Box::new(Running {

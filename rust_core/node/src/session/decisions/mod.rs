@@ -6,6 +6,7 @@
 //! calls   functions that the control plane runs
 //! ```
 
+pub(super) mod builds;
 mod calls;
 mod distribution;
 pub mod routes;

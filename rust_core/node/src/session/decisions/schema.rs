@@ -187,14 +187,15 @@ impl Sessions {
         change.notices = notices;
         session.has_changed_prefixes |= has_prefixes(&change.catalog, &objects);
         change.rules = new_rules(&change.catalog, &objects);
+        session.new_indexes.extend(super::builds::new_indexes(&change.catalog, &objects));
         change.shard_puts = shard_puts(&change.catalog, &objects);
         let has_shards = !change.shard_puts.is_empty();
         let role = role_of(&change.catalog, session.pg.settings().role());
         let mut tables = objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
         let database = change.catalog.database().oid;
-        if let Err(error) =
-            tables.try_for_each(|it| change.catalog.check_prefixes(it, role, database))
-        {
+        if let Err(error) = tables.try_for_each(|it| {
+            it.check_hnsw().and_then(|()| change.catalog.check_prefixes(it, role, database))
+        }) {
             return self.fail_running(below, id, error);
         }
         let known = if empties {
@@ -368,7 +369,8 @@ fn new_rules(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Vec<(u32, Vec<u
     let of_table = |(oid, object): &(u32, Option<Object>)| {
         let (old, new) = (catalog.table_by_oid(*oid)?, object.as_ref()?.table()?);
         let is_new = |index: &&Index| old.indexes.iter().all(|old| old.oid != index.oid);
-        let indexes = new.indexes.iter().filter(is_new).map(|index| index.oid);
+        let indexes =
+            new.indexes.iter().filter(|it| it.hnsw.is_none()).filter(is_new).map(|index| index.oid);
         let held = |key: &ForeignKey| {
             old.foreign_keys.iter().any(|old| old.oid == key.oid && !old.is_unproven)
         };

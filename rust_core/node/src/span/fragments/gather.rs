@@ -284,12 +284,17 @@ impl Gather {
                 table.read_sets().filter(|_| read.contains(&relation)).collect()
             }
         };
+        let mut eval = self.input.eval.clone();
+        if !self.input.tables.iter().any(|table| table.has_hnsw()) {
+            // An older peer cannot read these settings.
+            Arc::make_mut(&mut eval.format).hnsw = phantom_types::vector::SearchSettings::default();
+        }
         Order {
             catalog_version: flows.context.node.catalog.version(),
             read_ts: self.read_ts,
             query: encoded.clone(),
             parameters: encode_values(&self.input.parameters),
-            eval: self.input.eval.clone(),
+            eval,
             sets: (0..=u16::MAX).zip(&self.input.tables).map(sets_of).collect(),
             split: split.clone(),
             driver: *driver,

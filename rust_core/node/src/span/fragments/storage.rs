@@ -8,7 +8,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_sql::catalog::Table;
 use phantom_sql::execute::{
-    Exchange, Fetch, Gathered, KeySpan, PlanReport, RowSource, ScannedRow, Storage, StoredRow,
+    Exchange, Fetch, Gathered, KeySpan, Neighbours, PlanReport, RowSource, ScannedRow, Storage,
+    StoredRow, VectorSearch,
 };
 use phantom_types::TypeId;
 
@@ -98,6 +99,11 @@ impl Storage for TaskStorage {
         let set = table.read_sets().next();
         let set = set.ok_or_else(|| Error::internal("a table is read in no shard"))?;
         self.shards.of_set(table, set)?.is_as_new_as(table)
+    }
+
+    fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        // `get` hides the candidates outside a range, as a condition would.
+        self.shards.nearest(table, search)
     }
 
     fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {

@@ -4,10 +4,11 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_types::{TypeId, codec};
 
-use super::{Builder, Built, First};
+use super::{Builder, Built, First, Inputs};
 use crate::bound::{Expr, ExprKind};
 use crate::execute::op::{
-    Access, FedScan, KeyFeed, Operator, ScanConditions, ScanParts, TransientScan, access, scan_rows,
+    Access, FedScan, KeyFeed, Nearest, NearestScan, OneRow, Operator, Project, ScanConditions,
+    ScanParts, TransientScan, access, scan_rows,
 };
 use crate::execute::plan::column_of;
 use crate::execute::program::{Shape, Source, is_equality, same_keys};
@@ -41,6 +42,12 @@ impl Builder<'_> {
             first_rows: first.rows,
             with_identity,
         };
+        let nearest =
+            Nearest::of((table, relation), first.order, &parts.access, self.eval.format.hnsw);
+        if let Some((nearest, order)) = nearest.zip(first.order) {
+            let vector = self.single_value(nearest.vector)?;
+            return Ok((Box::new(NearestScan::new(parts, nearest, order, vector)), shape));
+        }
         let is_whole = parts.access == Access::Range { start: None, end: None };
         let correlated = is_whole.then(|| self.correlation(relation, conditions)).flatten();
         let operator: Box<dyn Operator> = if let Some((columns, value)) = correlated {
@@ -52,6 +59,14 @@ impl Builder<'_> {
             Box::new(FedScan::new(parts, feeds.to_vec()))
         };
         Ok((operator, shape))
+    }
+
+    /// One row with the value of an expression that reads no column. EXPLAIN does not count its subqueries.
+    fn single_value(&self, expr: &Expr) -> Result<Box<dyn Operator>> {
+        let inputs = Inputs { counts: None, ..self.inputs.clone() };
+        let one: Built = (Box::new(OneRow::default()), Shape::default());
+        let (input, shape) = Builder { inputs: &inputs, ..*self }.with_subqueries([expr], one)?;
+        Ok(Box::new(Project::new(input, vec![self.compiler().compile(expr, &shape)?])))
     }
 
     pub(super) fn scan_shape(&self, relation: u16, columns: &[u16]) -> Result<Shape> {

@@ -14,7 +14,7 @@ use phantom_types::{BATCH_ROWS, Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use super::build::parameterized;
 use super::estimate::Estimator;
-use super::op::{Access, Count, Counts, KeyFeed, Order, Role, Sorted, access};
+use super::op::{Access, Count, Counts, KeyFeed, Nearest, Order, Role, Sorted, access};
 use super::plan::{Join, Plan, plan};
 use super::program::{Compiler, Shape, Source};
 use crate::bound::{
@@ -300,7 +300,8 @@ impl Explainer<'_> {
         }
         let used = used.unwrap_or_default();
         let shown = |count: u64| if count > 0 { count.to_string() } else { String::new() };
-        step.detail("Keys Looked Up", shown(used.keys))
+        step.detail("Search", used.search.to_owned())
+            .detail("Keys Looked Up", shown(used.keys))
             .detail("Rows Removed by Join Keys", shown(used.filtered))
     }
 
@@ -327,6 +328,11 @@ impl Explainer<'_> {
                 (Some(name), index.map(Index::looked_up).unwrap_or_default())
             }
         };
+        let nearest = Nearest::of((table, relation), order.as_ref(), &found, self.eval.format.hnsw);
+        let (index, other) = match nearest {
+            Some(nearest) => (Some(nearest.index.name.clone()), index),
+            None => (index, None),
+        };
         let node = match sorted {
             Some(Sorted { backward: true, .. }) => "Index Scan Backward",
             _ if index.is_some() => "Index Scan",
@@ -336,6 +342,11 @@ impl Explainer<'_> {
         let rows = self.estimator().scan(relation, conditions);
         let relation = self.table(relation);
         let mut step = Step { index, relation, presorted, rows, ..Step::new(node) };
+        if let Some(nearest) = nearest {
+            let distance = self.text(query, nearest.distance, &mut Step::default())?;
+            step = step.detail("Index Method", "hnsw".to_owned()).detail("Order By", distance);
+            step = step.detail("Narrowed By", other.unwrap_or_default());
+        }
         let is_of_index = |condition: &&&Expr| {
             let read = Source::of_all([**condition]);
             let is_key = |source: &Source| matches!(source, Source::Column(_, attnum) if columns.contains(attnum));

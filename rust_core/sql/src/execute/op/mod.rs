@@ -35,9 +35,10 @@ pub use derived::{Exchange, Gathered};
 pub(super) use distinct::Distinct;
 pub(super) use filter::{Filter, Project};
 pub(super) use index::{
-    Access, FedKeys, FedScan, KeyFeed, KeyFilter, Order, Presorted, Sorted, TransientIndexes,
-    TransientScan, access, scan_rows,
+    Access, FedKeys, FedScan, KeyFeed, KeyFilter, Nearest, NearestScan, Order, Presorted, Sorted,
+    TransientIndexes, TransientScan, access, scan_rows,
 };
+pub use index::{Neighbours, VectorSearch};
 pub(super) use join::{HashJoin, JoinParts, Side};
 pub(super) use limit::Limit;
 pub(super) use probe::{Count, Counts, KeyUse, Probe, Role, Watch};

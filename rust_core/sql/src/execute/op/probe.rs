@@ -57,6 +57,8 @@ pub(crate) struct KeyUse {
     pub keys: u64,
     /// Whether an index yielded too many rows, and was abandoned.
     pub has_left_index: bool,
+    /// How a search by distance has found its rows.
+    pub search: &'static str,
     /// Rows that Bloom filters have dropped.
     pub filtered: u64,
 }

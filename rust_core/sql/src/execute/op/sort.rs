@@ -144,6 +144,9 @@ impl Sort {
             }
             match self.input.step(cx)? {
                 Progress::Batch(batch) => {
+                    if let Some(presorted) = &self.presorted {
+                        presorted.add_rows(batch.rows());
+                    }
                     self.is_read = self.ends_with(&batch);
                     self.take(batch);
                     let bytes = self.rows.size_bytes() + self.rows.len() * MergeSort::BYTES;

@@ -81,7 +81,7 @@ fn keys_of(table: &Table) -> impl Iterator<Item = (Option<&Index>, Vec<u16>)> {
     let is_usable = |index: &&Index| {
         let has = |column| index.columns().any(|own| own == column);
         let is_global = index.is_unique && table.sharding().is_some_and(|it| !has(it.column));
-        index.is_plain() && !is_global
+        index.is_plain() && index.hnsw.is_none() && !is_global
     };
     let indexes = table.indexes.iter().filter(is_usable);
     let indexes = indexes.map(|index| (Some(index), index.columns().collect()));

@@ -1,11 +1,12 @@
 //! Extensions, and the rows that `vector` adds to other relations.
 
 use phantom_base::Result;
+use phantom_types::vector::distance::Metric;
 use phantom_types::{TypeId, vector};
 
-use super::numbers::TYPES;
+use super::numbers::{HNSW, TYPES};
 use super::rows::Rows;
-use crate::catalog::{CatalogSnapshot, POSTGRES};
+use crate::catalog::{CatalogSnapshot, Hnsw, POSTGRES};
 use crate::schema::{EXTENSIONS, Extension};
 
 const PG_CATALOG: u32 = 11;
@@ -63,6 +64,34 @@ pub(super) fn add_bit(rows: &mut Rows) -> Result<()> {
         ("typcategory", "V".into()),
         ("typarray", BIT_ARRAY.into()),
     ])
+}
+
+/// The OID of an operator class of `hnsw`, and of its family.
+pub(super) fn hnsw_class(metric: Metric) -> u32 {
+    9462 + metric as u32
+}
+
+/// Adds the operator classes of `hnsw` to `pg_opclass`.
+pub(super) fn add_hnsw_classes(rows: &mut Rows) -> Result<()> {
+    Metric::ALL.into_iter().try_for_each(|metric| {
+        rows.add(&[
+            ("oid", hnsw_class(metric).into()),
+            ("opcmethod", HNSW.into()),
+            ("opcname", metric.operator_class().into()),
+            ("opcfamily", hnsw_class(metric).into()),
+            ("opcintype", TypeId::VECTOR.into()),
+            ("opcdefault", false.into()),
+        ])
+    })
+}
+
+/// The definition of an `hnsw` index, from USING on. `qualifier` precedes its operator class.
+pub(super) fn hnsw_clause(hnsw: Hnsw, column: &str, qualifier: &str) -> String {
+    let options: Vec<String> =
+        hnsw.options().map(|(name, value)| format!("{name}='{value}'")).collect();
+    let with =
+        if options.is_empty() { String::new() } else { format!(" WITH ({})", options.join(", ")) };
+    format!("USING hnsw ({column} {qualifier}{}){with}", hnsw.metric.operator_class())
 }
 
 /// Adds the extension's types to `pg_depend`, so that `pg_dump` does not dump their definitions.

@@ -200,7 +200,7 @@ impl Finder<'_> {
         let is_sorted = matches!(by_key, Access::Sorted(..));
         let own = (false, fixed, bounds > 0, is_sorted, bounds);
         let mut ways = Vec::new();
-        for index in &table.indexes {
+        for index in table.indexes.iter().filter(|index| index.hnsw.is_none()) {
             let formulas = formulas.iter().find(|formulas| formulas.index == index.oid);
             let parts = parts_of(index, formulas).filter(|_| self.has_all_of(index, formulas));
             let Some(parts) = parts else { continue };

@@ -4,6 +4,7 @@
 //! access    chooses the keys to read             span   the key range of a condition
 //! order     matches key order to ORDER BY        read   reads entries, then their rows
 //! feed      look-ups by the keys of a join       transient  hash indexes for subqueries
+//! nearest   the rows nearest to a vector
 //! ```
 //!
 //! The size of a range is not known in advance. A scan therefore starts with an index, and falls
@@ -11,6 +12,7 @@
 
 mod access;
 mod feed;
+mod nearest;
 mod order;
 mod read;
 mod span;
@@ -18,6 +20,8 @@ mod transient;
 
 pub(in crate::execute) use access::{Access, access};
 pub(in crate::execute) use feed::{FedKeys, FedScan, KeyFeed, KeyFilter};
+pub(in crate::execute) use nearest::{Nearest, NearestScan};
+pub use nearest::{Neighbours, VectorSearch};
 pub(in crate::execute) use order::{Order, Presorted, Sorted};
 pub(in crate::execute) use read::scan_rows;
 pub(in crate::execute) use transient::{TransientIndexes, TransientScan};

@@ -20,7 +20,14 @@ pub(in crate::execute) struct Order<'a> {
 
 /// How many of the first sort keys rows come in the order of: all that have come, and all that will.
 #[derive(Clone, Debug, Default)]
-pub(in crate::execute) struct Presorted(Arc<AtomicUsize>);
+pub(in crate::execute) struct Presorted(Arc<SortInput>);
+
+/// What a scan and the sort above it share.
+#[derive(Debug, Default)]
+struct SortInput {
+    keys: AtomicUsize,
+    rows: AtomicUsize,
+}
 
 /// How keys are read so that rows come in some order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,11 +41,20 @@ pub(in crate::execute) struct Sorted {
 impl Presorted {
     /// How many there are.
     pub fn keys(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
+        self.0.keys.load(Ordering::Relaxed)
     }
 
     pub(super) fn set(&self, keys: usize) {
-        self.0.store(keys, Ordering::Relaxed);
+        self.0.keys.store(keys, Ordering::Relaxed);
+    }
+
+    /// Counts rows that have reached the sort, and so have passed all conditions.
+    pub fn add_rows(&self, rows: usize) {
+        self.0.rows.fetch_add(rows, Ordering::Relaxed);
+    }
+
+    pub(super) fn rows(&self) -> usize {
+        self.0.rows.load(Ordering::Relaxed)
     }
 }
 

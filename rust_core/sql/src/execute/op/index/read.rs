@@ -22,7 +22,7 @@ use crate::execute::op::{KeyUse, Operator, Progress, Scan, ScanParts, StepContex
 use crate::execute::{RowSource, ScannedRow};
 
 /// The most bytes of row keys that are collected, for each row that may be looked up.
-const KEY_BYTES: usize = 128;
+pub(super) const KEY_BYTES: usize = 128;
 /// To look up one row takes as long as to read so many that lie behind each other.
 const CLOSE: usize = 4;
 /// So many are read before that is judged; fewer than that are looked up.
@@ -60,12 +60,12 @@ pub(in crate::execute) fn scan_rows(
 
 /// The keys of rows that entries name.
 #[derive(Default)]
-struct Named {
-    keys: Vec<Vec<u8>>,
+pub(super) struct Named {
+    pub keys: Vec<Vec<u8>>,
     /// What they take, and those that were looked up.
-    bytes: usize,
+    pub bytes: usize,
     /// Which place is read, and from where.
-    at: usize,
+    pub at: usize,
     source: Option<Box<dyn RowSource>>,
 }
 
@@ -215,7 +215,7 @@ impl IndexScan {
         };
         if !self.returned.is_empty() {
             let returned = std::mem::take(&mut self.returned);
-            source = Box::new(Others { source, returned, row: Row::default() });
+            source = without(source, returned);
         }
         self.scan.read(range, Some(source));
         Ok(())
@@ -228,7 +228,7 @@ impl IndexScan {
 
 impl Named {
     /// Goes on to the next entry.
-    fn read(&mut self, index: &Entries, cx: &StepContext<'_>) -> Result<()> {
+    pub fn read(&mut self, index: &Entries, cx: &StepContext<'_>) -> Result<()> {
         let row = match index.places.get(self.at).expect("there is a place left") {
             Place::Key(key) => {
                 self.at += 1;
@@ -282,6 +282,11 @@ impl Operator for IndexScan {
             }
         }
     }
+}
+
+/// The rows of a source without those of some keys.
+pub(super) fn without(source: Box<dyn RowSource>, returned: Set<Vec<u8>>) -> Box<dyn RowSource> {
+    Box::new(Others { source, returned, row: Row::default() })
 }
 
 /// The rows of a table without some.

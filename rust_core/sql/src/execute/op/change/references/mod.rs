@@ -272,7 +272,7 @@ impl References {
         let mut best = (prefix(&mut table.primary_key.iter().copied()), None);
         if cx.newest().is_as_new_as(&table)? {
             // One with a condition may lack some of them.
-            let has_all = |index: &&Index| index.condition.is_none();
+            let has_all = |index: &&Index| index.condition.is_none() && index.hnsw.is_none();
             for index in table.indexes.iter().filter(has_all) {
                 let other = prefix(&mut index.columns());
                 if other.len() > best.0.len() {

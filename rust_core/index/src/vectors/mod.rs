@@ -1,0 +1,200 @@
+//! The segments of an `hnsw` index.
+//!
+//! A refresh makes *flat* segments, which hold vectors alone and are searched exactly. Once those have enough vectors,
+//! a merge makes a graph of them. If merges lag, searches get slower and stay right. NULLs, and zero vectors under
+//! cosine, are left out. Under cosine, vectors are stored with length 1.
+//!
+//! ```text
+//! body  m, or 0 if flat | metric | dimensions | vectors | bytes of padding          u32 each, little endian
+//!       | padding | f32 .. of each vector | links, as in `graph` | the row of each vector, u32
+//! ```
+//!
+//! The padding puts the first vector at the start of a cache line of the file.
+
+mod build;
+mod graph;
+mod search;
+
+use phantom_base::sync::{Arc, Mutex};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_types::Datum;
+use phantom_types::codec::row::RowLayout;
+use phantom_types::vector::distance::{Metric, normalized};
+
+pub use self::build::Build;
+use self::graph::Shape;
+pub use self::search::Query;
+use crate::derived::{Bytes, Format, Part, fitting};
+
+/// Fewer vectors than this are searched exactly.
+pub const GRAPH_VECTORS_MIN: usize = 2_048;
+const HEADER_BYTES: usize = 20;
+const CACHE_LINE_BYTES: usize = 64;
+
+/// The definition of an index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Options {
+    /// The position of the indexed column, from 0.
+    pub column: usize,
+    /// The dimensions of that column.
+    pub dimensions: usize,
+    /// The distance.
+    pub metric: Metric,
+    /// `m`
+    pub links: usize,
+    /// `ef_construction`
+    pub build_candidates: usize,
+}
+
+/// The format of an index.
+pub struct Vectors {
+    options: Options,
+    layout: RowLayout,
+    /// A build that has begun, until `take_build` hands it out.
+    begun: Mutex<Option<std::sync::Weak<Build>>>,
+}
+
+/// The vectors of a segment.
+pub struct VectorBody {
+    /// Their number.
+    count: usize,
+    values: Bytes,
+    links: Bytes,
+    /// The row of each vector, ascending.
+    rows: Bytes,
+    /// `None` for a flat segment.
+    shape: Option<Shape>,
+}
+
+impl VectorBody {
+    /// Whether it is searched through a graph.
+    pub fn is_graph(&self) -> bool {
+        self.shape.is_some()
+    }
+}
+
+/// A body that is being built.
+#[derive(Default)]
+pub struct Builder {
+    row_count: u32,
+    /// The rows that have a vector, and their elements.
+    rows: Vec<u32>,
+    values: Vec<f32>,
+    graph: Option<Arc<Build>>,
+}
+
+impl Vectors {
+    /// The format of an index over rows with this layout.
+    pub fn new(options: Options, layout: RowLayout) -> Self {
+        Self { options, layout, begun: Mutex::new(None) }
+    }
+
+    /// Its definition.
+    pub fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// Returns a build once, after a merge has begun it, so that other threads can help.
+    pub fn take_build(&self) -> Option<Arc<Build>> {
+        self.begun.lock().take()?.upgrade()
+    }
+}
+
+impl Format for Vectors {
+    type Builder = Builder;
+    type Body = VectorBody;
+
+    // Each segment costs every query a search, so they are fewer and larger than those of text.
+    const FAN_IN: usize = 4;
+    const ROW_BYTES_MAX: usize = 256 << 20;
+
+    fn weight(&self, row: &[u8]) -> usize {
+        row.len().min(self.options.dimensions * 4)
+    }
+
+    fn builder(&self, _: usize) -> Result<Builder> {
+        Ok(Builder::default())
+    }
+
+    fn add(&self, builder: &mut Builder, row: &[u8]) -> Result<()> {
+        let Options { column, dimensions, metric, .. } = self.options;
+        let value = self.layout.open(row)?.column(column)?;
+        let before = builder.values.len();
+        if let Datum::Vector(vector) = value.as_ref().unwrap_or(&self.layout.defaults()[column]) {
+            if vector.len() != dimensions {
+                return Err(Error::internal("a vector does not fit its index"));
+            }
+            match metric {
+                Metric::Cosine => builder.values.extend(normalized(vector).into_iter().flatten()),
+                Metric::L2 | Metric::InnerProduct => builder.values.extend_from_slice(vector),
+            }
+        }
+        builder.rows.extend((builder.values.len() > before).then_some(builder.row_count));
+        builder.row_count += 1;
+        Ok(())
+    }
+
+    fn work(&self, builder: &mut Builder) -> Result<bool> {
+        if builder.graph.is_none() && builder.rows.len() >= GRAPH_VECTORS_MIN {
+            let build = Arc::new(Build::new(self.options, std::mem::take(&mut builder.values)));
+            *self.begun.lock() = Some(Arc::downgrade(builder.graph.insert(build)));
+        }
+        Ok(builder.graph.as_ref().is_none_or(|build| !build.step() && build.is_done()))
+    }
+
+    fn overdue(&self, parts: &[Part<VectorBody>]) -> Option<Vec<Part<VectorBody>>> {
+        let vectors = |part: &Part<VectorBody>| part.segment.body().count.min(part.live_count());
+        let mut flat: Vec<_> =
+            parts.iter().filter(|part| !part.segment.body().is_graph()).collect();
+        flat.sort_by_key(|part| std::cmp::Reverse(vectors(part)));
+        let chosen = fitting::<Self>(flat.into_iter());
+        (chosen.iter().map(vectors).sum::<usize>() >= GRAPH_VECTORS_MIN).then_some(chosen)
+    }
+
+    fn finish(&self, builder: Builder) -> Result<Vec<u8>> {
+        self.finish_at(builder, 0)
+    }
+
+    fn finish_at(&self, builder: Builder, offset: usize) -> Result<Vec<u8>> {
+        let Builder { rows, values, graph, .. } = &builder;
+        let values = graph.as_ref().map_or(values, |build| &build.values);
+        let padding = (offset + HEADER_BYTES).wrapping_neg() % CACHE_LINE_BYTES;
+        let Options { metric, dimensions, links, .. } = self.options;
+        let links = if graph.is_some() { links } else { 0 };
+        let header = [links, metric as usize, dimensions, rows.len(), padding];
+        let mut body = header.map(|it| (it as u32).to_le_bytes()).concat();
+        body.resize(HEADER_BYTES + padding, 0);
+        let words = graph.as_ref().map(|build| build.words());
+        body.reserve_exact(
+            (values.len() + words.as_ref().map_or(0, ExactSizeIterator::len) + rows.len()) * 4,
+        );
+        body.extend(values.iter().flat_map(|value| value.to_le_bytes()));
+        body.extend(words.into_iter().flatten().flat_map(u32::to_le_bytes));
+        body.extend(rows.iter().flat_map(|row| row.to_le_bytes()));
+        Ok(body)
+    }
+
+    fn open(&self, bytes: Bytes) -> Result<VectorBody> {
+        let unfit =
+            || Error::new(sqlstate::INDEX_CORRUPTED, "a segment does not fit its vector index");
+        let header = bytes.as_chunks().0.first_chunk().ok_or_else(unfit)?;
+        let [links, metric, dimensions, count, padding] =
+            header.map(|it| u32::from_le_bytes(it) as usize);
+        let own = &self.options;
+        if (metric, dimensions) != (own.metric as usize, own.dimensions)
+            || ![0, own.links].contains(&links)
+        {
+            return Err(unfit());
+        }
+        let shape = (links > 0).then(|| Shape::new(count, links));
+        let values_at = HEADER_BYTES + padding;
+        let links_at = values_at + count * dimensions * 4;
+        let rows_at = links_at + shape.as_ref().map_or(0, Shape::word_count) * 4;
+        if rows_at + count * 4 != bytes.len() {
+            return Err(unfit());
+        }
+        let [values, links, rows] = [values_at..links_at, links_at..rows_at, rows_at..bytes.len()]
+            .map(|it| bytes.slice(it));
+        Ok(VectorBody { count, values, links, rows, shape })
+    }
+}

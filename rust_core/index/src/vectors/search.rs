@@ -1,0 +1,106 @@
+//! Finds the nearest rows of a generation.
+
+use phantom_types::vector::distance::{Metric, normalized};
+
+use super::graph::{Graph, Near, Word, load_ahead, measure};
+use super::{Options, VectorBody};
+use crate::derived::{Generation, Part};
+
+/// Scattered vectors are loaded this many at a time.
+const AHEAD_VECTORS: usize = 8;
+
+/// A vector whose neighbours are wanted.
+pub struct Query {
+    metric: Metric,
+    vector: Vec<f32>,
+}
+
+impl VectorBody {
+    fn row(&self, node: u32) -> usize {
+        self.rows.as_chunks::<4>().0[node as usize].get() as usize
+    }
+
+    /// The node of a row, if it has a vector.
+    fn node(&self, row: usize, row_count: usize) -> Option<u32> {
+        if self.count == row_count {
+            return Some(row as u32);
+        }
+        let found = self.rows.as_chunks::<4>().0.binary_search_by_key(&(row as u32), Word::get);
+        found.ok().map(|node| node as u32)
+    }
+}
+
+impl Query {
+    /// `None` if the index cannot order by this vector: it has other dimensions, or is zero under cosine.
+    pub fn new(options: &Options, vector: &[f32]) -> Option<Self> {
+        let metric = options.metric;
+        let vector: Vec<f32> =
+            if metric == Metric::Cosine { normalized(vector)?.collect() } else { vector.to_vec() };
+        (vector.len() == options.dimensions).then_some(Self { metric, vector })
+    }
+
+    /// The keys of the `count` nearest rows, by an ascending measure of their distance. Graphs may miss some. With
+    /// `among`, which is sorted, just the rows with those keys are ranked, exactly.
+    pub fn nearest(
+        &self,
+        generation: &Generation<VectorBody>,
+        count: usize,
+        among: Option<&[Vec<u8>]>,
+    ) -> Vec<(f32, Vec<u8>)> {
+        let mut hits: Vec<(Near, usize)> = Vec::new();
+        for (at, part) in generation.parts.iter().enumerate() {
+            let found =
+                among.map_or_else(|| self.search(part, count), |keys| self.rank(part, keys));
+            hits.extend(found.into_iter().map(|near| (near, at)));
+            if hits.len() > count {
+                hits.select_nth_unstable(count);
+                hits.truncate(count);
+            }
+        }
+        hits.sort_unstable();
+        let keyed = |(near, at): (Near, usize)| {
+            let segment = &generation.parts[at].segment;
+            (near.measure(), segment.key(segment.body().row(near.node())).to_vec())
+        };
+        hits.into_iter().map(keyed).collect()
+    }
+
+    fn search(&self, part: &Part<VectorBody>, count: usize) -> Vec<Near> {
+        let (body, dimensions) = (part.segment.body(), self.vector.len());
+        let values = body.values.as_chunks::<4>().0;
+        let is_whole = part.live_count() == part.segment.row_count();
+        let is_live = |node: u32| is_whole || part.is_live(body.row(node));
+        // A search of a graph compares about ten vectors for each that it returns.
+        if let Some(shape) = body.shape.as_ref().filter(|_| count < part.live_count() / 10) {
+            let links = body.links.as_chunks::<4>().0;
+            let graph = Graph { metric: self.metric, dimensions, shape, values, links };
+            return graph.search(&self.vector, (graph.descend(&self.vector, 0), 0), count, is_live);
+        }
+        let live = values.chunks_exact(dimensions).zip(0..).filter(|(_, node)| is_live(*node));
+        live.map(|(vector, node)| Near::new(measure(self.metric, &self.vector, vector), node))
+            .collect()
+    }
+
+    fn rank(&self, part: &Part<VectorBody>, keys: &[Vec<u8>]) -> Vec<Near> {
+        let (segment, body, dimensions) = (&part.segment, part.segment.body(), self.vector.len());
+        let (mut from, mut nodes) = (0, Vec::new());
+        for key in keys {
+            let found = segment.find_from(from, key);
+            from = found.unwrap_or_else(|next| next);
+            let row = found.ok().filter(|row| part.is_live(*row));
+            nodes.extend(row.and_then(|row| body.node(row, segment.row_count())));
+        }
+        let values = body.values.as_chunks::<4>().0;
+        let vector = |node: &u32| &values[*node as usize * dimensions..][..dimensions];
+        let mut ranked = Vec::with_capacity(nodes.len());
+        for nodes in nodes.chunks(AHEAD_VECTORS) {
+            load_ahead(nodes.iter().map(vector));
+            ranked.extend(
+                nodes
+                    .iter()
+                    .map(|it| Near::new(measure(self.metric, &self.vector, vector(it)), *it)),
+            );
+        }
+        ranked
+    }
+}
