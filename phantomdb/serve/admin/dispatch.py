@@ -97,14 +97,19 @@ class AdminApi:
             f"the request did not finish within {PATIENCE_S:g} s", hint="See `phantomdb audit`."
         )
         response = _refusal(late)
+        what = f"{request.method} {request.path} from {request.whence}"
         with trio.move_on_after(PATIENCE_S):
             try:
                 response = await self._answer(request)
             except PhantomError as error:
                 response = _refusal(error)
                 if isinstance(error, NoLogin | NotAllowed):
-                    what = f"{request.method} {request.path} from {request.whence}"
                     logger.warning("%s is refused: %s", what, error.message)
+            except Exception:
+                # A bug in one route must not end the node.
+                logger.exception("%s failed", what)
+                hint = "The node's log has the cause. An action may have happened."
+                response = replace(_refusal(PhantomError("internal error", hint=hint)), status=500)
         headers = [("content-type", response.content_type), *response.headers]
         self._reactor.respond(request.connection, response.status, headers, response.body)
 
