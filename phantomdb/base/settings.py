@@ -1,6 +1,7 @@
 """A node's settings and limits.
 
-A flag overrides its environment variable (`PHANTOMDB_LISTEN_PG`), which overrides the default.
+A flag overrides its environment variable (`PHANTOMDB_LISTEN_PG`), which overrides the file of
+`--config`, which overrides the default.
 """
 
 import enum

@@ -88,6 +88,19 @@ class Random(Protocol):
         ...
 
 
+class Processors(Protocol):
+    """The processors that this process may use."""
+
+    @property
+    def count(self) -> float:
+        """How many there are; a fraction under a cgroup's quota."""
+        ...
+
+    def used_s(self) -> float:
+        """Return the processor time of all of the process's threads so far."""
+        ...
+
+
 class Listener(Protocol):
     """A listening socket that has not been handed to the reactor yet."""
 
@@ -164,6 +177,15 @@ class World(Protocol):
     @property
     def network(self) -> Network:
         """Connections."""
+        ...
+
+    @property
+    def processors(self) -> Processors:
+        """Processor time."""
+        ...
+
+    def extend_start(self, seconds: float, status: str) -> None:
+        """Ask the service manager, if there is one, to wait that much longer for the start."""
         ...
 
     async def wait_readable(self, fd: int) -> None:

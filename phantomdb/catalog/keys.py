@@ -37,6 +37,8 @@ TABLES = FIRST_SET << 32 | 2
 HOLDS = FIRST_SET << 32 | 31
 #: The last report of each link to another cluster, by database and name.
 LINK_REPORTS = 35
+#: The scaling policies and their action, in one row.
+SCALING = 38
 
 #: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
 SHARD_ID_FACTOR = 1_000

@@ -27,10 +27,13 @@ FAILED, REFUSED, INTERRUPTED = 1, 3, 130
 )
 @click.option(
     "--load",
-    type=click.Choice(["flights", "bank", "orders"]),
+    type=click.Choice(["flights", "bank", "orders", "wave"]),
     default="flights",
     show_default=True,
-    help="Workload: New York's flights of 2013 (367,687 rows), bank transfers, or order sagas.",
+    help=(
+        "Workload: New York's flights of 2013 (367,687 rows), bank transfers, order sagas, or a "
+        "wave of load."
+    ),
 )
 @click.option(
     "--trouble",
@@ -77,7 +80,8 @@ def demo(
     every acknowledged transfer is checked. With failover, the primary is killed, switched over and
     stopped, behind HAProxy if that is installed.
 
-    The workload orders always kills a saga worker and, with three nodes, the leader.
+    The workload orders always kills a saga worker and, with three nodes, the leader. With wave, a
+    scaling policy grows the cluster to five nodes and shrinks it again.
 
     Exit codes: 0 all checks passed, 1 a check failed, 2 usage, 3 refused, 130 interrupted.
     """
@@ -85,6 +89,8 @@ def demo(
         raise click.UsageError(f"--trouble {trouble} does not go with --load {load}")
     if trouble != "none" and nodes == "1":
         raise click.UsageError(f"--trouble {trouble} needs --nodes 3: one has nobody to take over")
+    if load == "wave" and nodes == "1":
+        raise click.UsageError("--load wave needs --nodes 3: scaling never goes below that")
     if add_node and load != "flights":
         raise click.UsageError(f"--add-node does not go with --load {load}")
     # SIGTERM ends it as Ctrl-C does: with all of its processes.

@@ -3,6 +3,7 @@
 import os
 import re
 import sys
+from pathlib import Path
 
 import click
 import trio
@@ -21,6 +22,7 @@ from phantomdb.base.settings import (
     sql_memory_bytes,
 )
 from phantomdb.base.world import Address
+from phantomdb.cli import config_file
 from phantomdb.node.exits import exit_code
 from phantomdb.node.launch import Launcher
 from phantomdb.node.logs import to_stderr
@@ -194,6 +196,15 @@ def _join_entry(text: str) -> Address | Source:
 @click.command(
     context_settings={"auto_envvar_prefix": "PHANTOMDB"},
     epilog="Example: phantomdb start --data ./n1 --listen-pg 127.0.0.1:5432",
+)
+@click.option(
+    "--config",
+    type=click.Path(path_type=Path),
+    is_eager=True,
+    expose_value=False,
+    callback=config_file.load,
+    metavar="FILE",
+    help="A TOML file with any of these options as keys. Flags and variables override it.",
 )
 @click.option(
     "--data",

@@ -44,7 +44,7 @@ WATCH_S = 1.0
 @click.option("--watch", "watches", is_flag=True, help="Refresh every second until Ctrl-C.")
 @click.option("--no-color", is_flag=True, help="Print without colours.")
 def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_color: bool) -> None:
-    """Show the members, the Raft groups and their replicas.
+    """Show the members with their usage, the Raft groups and their replicas.
 
     With --watch, another member is queried if the first stops responding.
 
@@ -103,6 +103,17 @@ def _sql_memory(member: Member) -> str | None:
     return f"{-(-member.sql_held >> 20)} of {member.sql_limit >> 20} MiB"
 
 
+def _usage(member: Member) -> tuple[object, ...]:
+    if (usage := member.usage) is None:
+        return None, None, None, None
+    return (
+        round(usage["cpu"]),
+        round(usage["disk"]),
+        usage["connections"],
+        round(usage["statements"]),
+    )
+
+
 def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> None:
     output.table(
         ("member", "role", "state", "sql", "admin", "term", "lag", "disk free", "sql memory"),
@@ -122,6 +133,12 @@ def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> 
         ],
     )
     output.say("")
+    if any(member.usage for member in cluster.members):
+        output.table(
+            ("member", "cpu %", "disk %", "connections", "statements/s"),
+            [(member.name, *_usage(member)) for member in cluster.members],
+        )
+        output.say("")
     output.table(
         ("group", "leader", "term", "replica", "applied", "lag"),
         [

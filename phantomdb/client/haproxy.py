@@ -6,8 +6,9 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from ipaddress import ip_address
 from pathlib import Path
 
 from phantomdb.base.errors import Refused
@@ -39,6 +40,13 @@ listen stats
     stats enable
     stats uri /
 """
+_RESOLVERS = """
+# Names are resolved while HAProxy runs, so a node may come back at another IP address.
+resolvers names
+{servers}    accepted_payload_size 8192
+    timeout resolve 1s
+    timeout retry 1s
+"""
 _SECTION = """
 # {why}
 listen {name}
@@ -51,6 +59,7 @@ listen {name}
 _CUTS = "    default-server on-marked-down shutdown-sessions\n"
 #: With retries, a client would wait a second for each attempt at the one, dead, server.
 _ONCE = "    retries 0\n"
+_HOSTS = Path("/etc/hosts")
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,14 +72,30 @@ class Fronts:
     stats: Address
 
 
-def configuration(members: Sequence[Member], fronts: Fronts, *, lag: str = "10MB") -> str:
+def configuration(
+    members: Sequence[Member],
+    fronts: Fronts,
+    *,
+    lag: str = "10MB",
+    resolves: bool = True,
+    nameservers: Sequence[Address] = (),
+) -> str:
     """Return the file.
+
+    If `resolves`, HAProxy keeps asking `nameservers`, or else those of its machine, for host names.
 
     Raises `Refused` if a member's addresses are unknown, or if its SQL address is reachable from
     other machines and its admin address is not.
     """
-    writers = "".join(_server(member, member.port) for member in members)
-    readers = "".join(_server(member, member.read_port or member.port) for member in members)
+    static = {"localhost"} if nameservers else _names_in_hosts_file()
+    names = {it.host for it in members if resolves and _is_name(it.host)} - static
+    # With `none`, HAProxy starts even while a name does not resolve.
+    resolved = f" resolvers names init-addr {'none' if nameservers else 'libc,none'}"
+    options = [(member, resolved * (member.host in names)) for member in members]
+    writers = "".join(_server(it, it.port, more) for it, more in options)
+    readers = "".join(_server(it, it.read_port or it.port, more) for it, more in options)
+    listed = "".join(f"    nameserver dns{n} {it}\n" for n, it in enumerate(nameservers, start=1))
+    resolvers = _RESOLVERS.format(servers=listed or "    parse-resolv-conf\n") if names else ""
     sections = (
         (
             "primary",
@@ -88,13 +113,33 @@ def configuration(members: Sequence[Member], fronts: Fronts, *, lag: str = "10MB
             writers,
         ),
     )
-    return _HEAD.format(stats=fronts.stats) + "".join(
-        _SECTION.format(name=name, bind=bind, path=path, why=why) + servers
-        for name, bind, path, why, servers in sections
+    return (
+        _HEAD.format(stats=fronts.stats)
+        + resolvers
+        + "".join(
+            _SECTION.format(name=name, bind=bind, path=path, why=why) + servers
+            for name, bind, path, why, servers in sections
+        )
     )
 
 
-def _server(member: Member, port: int) -> str:
+def _is_name(host: str) -> bool:
+    try:
+        ip_address(host)
+    except ValueError:
+        return True
+    return False
+
+
+def _names_in_hosts_file() -> set[str]:
+    """Return the names that DNS may not know. HAProxy reads the hosts file only at startup."""
+    lines = []
+    with suppress(OSError):
+        lines = _HOSTS.read_text(errors="replace").splitlines()
+    return {"localhost", *(name for line in lines for name in line.partition("#")[0].split()[1:])}
+
+
+def _server(member: Member, port: int, options: str) -> str:
     # These values come from another process, and must not inject configuration.
     said = (member.name, member.host, member.api_url)
     if not all(re.fullmatch(r"[\w.:/\[\]-]+", word) for word in said):
@@ -109,7 +154,7 @@ def _server(member: Member, port: int) -> str:
         )
     elsewhere = "" if admin.host == member.host else f" addr {admin}"
     sql = Address(member.host, port)
-    return f"    server {member.name} {sql} check{elsewhere} port {admin.port}\n"
+    return f"    server {member.name} {sql} check{elsewhere} port {admin.port}{options}\n"
 
 
 def program() -> str | None:

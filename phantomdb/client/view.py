@@ -59,6 +59,8 @@ class Member:
     membership: str = "up"
     #: Whether it votes in the system group, and so can become the primary.
     is_voter: bool = True
+    #: Its `cpu` and `disk` in percent, `connections`, and `statements` per second, if reported.
+    usage: dict[str, float] | None = None
 
     @property
     def admin(self) -> Address:
@@ -231,6 +233,7 @@ def _view(body: bytes) -> ClusterView:
             labels=dict(m.get("labels", {})),
             membership=str(m.get("membership", "up")),
             is_voter=bool(m.get("is_voter", True)),
+            usage=_usage(m.get("usage")),
         )
         for m in answer["members"]
     )
@@ -254,6 +257,13 @@ def _view(body: bytes) -> ClusterView:
         str(answer.get("answered_by", "")),
         hold_age_s=float(answer.get("hold_age_s", 0)),
     )
+
+
+def _usage(reported: dict[str, float] | None) -> dict[str, float] | None:
+    if reported is None:
+        return None
+    rates = {name: float(reported[name]) for name in ("cpu", "disk", "statements")}
+    return rates | {"connections": int(reported["connections"])}
 
 
 def _address(url: str) -> Address:

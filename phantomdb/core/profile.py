@@ -65,6 +65,8 @@ class Profile(NamedTuple):
     copies: Sequence[tuple[int, Sequence[int]]] = ()
     #: Whether this node has no vote in the system group.
     is_learner: bool = False
+    #: The most that a ready replica may lag, unless the check names its own limit.
+    lag_bytes_max: int = 0
 
 
 def check_setting(name: str, value: str) -> str:

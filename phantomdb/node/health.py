@@ -1,6 +1,7 @@
 """Builds the health information that the admin API reports about this node and its cluster."""
 
 import json
+import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import datetime
@@ -55,8 +56,9 @@ class Starting:
         """Return the health check data, naming any nodes that the formation is waiting for."""
         return Profile(phase, _waiting_for(self._missing()), _described(self._name, "", {}))
 
-    def metrics(self) -> tuple[bytes, str]:
+    def metrics(self, accept: str = "") -> tuple[bytes, str]:
         """Return no metrics, since the core is not open."""
+        del accept
         return b"", "text/plain; charset=utf-8"
 
     def cluster(self) -> ClusterHealth:
@@ -104,6 +106,8 @@ class NodeHealth:
         #: Returns the counts of the Redis service, if the node has one.
         self.cache_stats: Callable[[], dict[str, int]] = dict
         self.search_metrics = SearchMetrics()
+        #: Returns the number of scaling policies that are paused.
+        self.paused_policies: Callable[[], int] = int
 
     def profile(self, phase: str) -> Profile:
         """Return the data that the reactor needs from Python to answer health checks."""
@@ -145,6 +149,7 @@ class NodeHealth:
             shardless,
             copies,
             is_learner=not own.is_voter,
+            lag_bytes_max=min(known.lag_bytes_max, sys.maxsize),
         )
 
     def _shown(self, seen: Seen) -> ShownNode:
@@ -172,12 +177,17 @@ class NodeHealth:
             is_voter=seen.is_voter,
         )
 
-    def metrics(self) -> tuple[bytes, str]:
-        """Return the Prometheus text and its content type."""
+    def metrics(self, accept: str = "") -> tuple[bytes, str]:
+        """Return the metrics in the format that an Accept header asks for, and its content type."""
         node = self._node
-        stats = node.stats() | self.cache_stats()
+        stats = node.stats() | self.cache_stats() | {"paused_policies": self.paused_policies()}
         return exposition(
-            stats, node.distributions(), node.status(), self.cluster(), self.search_metrics
+            stats,
+            node.distributions(),
+            node.status(),
+            self.cluster(),
+            self.search_metrics,
+            accept=accept,
         )
 
     def cluster(self) -> ClusterHealth:
@@ -215,6 +225,7 @@ class NodeHealth:
             version=report.software if report else "",
             tags=_tags(seen),
             is_voter=seen.is_voter,
+            usage=seen.usage,
             labels=dict(entry.labels) if entry else {},
             membership=str(entry.state if entry else NodeState.REMOVED),
         )

@@ -8,6 +8,7 @@ line.
 
 import json
 import logging
+import math
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict
 from datetime import datetime
@@ -39,6 +40,11 @@ from phantomdb.serve.admin.dispatch import AdminApi
 
 logger = logging.getLogger(__name__)
 
+#: How often a starting node extends systemd's timeout, and by how much.
+EXTEND_EVERY_S, EXTENSION_S = 5.0, 60.0
+#: The extension for recovery, which blocks the control plane, so that it cannot be renewed.
+RECOVERY_S = 3_600.0
+
 
 def _reachable(bound: Address, pg: Address) -> str:
     """Return a listener's address for clients. A wildcard host becomes that of `pg`."""
@@ -67,6 +73,8 @@ class Launcher:
         self._reactor: Reactor
         #: The time of a scheduled restart, if any.
         self.restarts_at: datetime | None = None
+        self.restart_grace_s: float | None = None
+        self._extended_at = -math.inf
         #: Whether to execute the process again once `run` has returned.
         self.restarts = False
 
@@ -155,7 +163,13 @@ class Launcher:
         self._certificates.check_member(parts.membership.own.name)
         parts.membership.check_not_removed()
         admin.services = Services(
-            node, parts.configured, parts.switcher, self, world.random, parts.shards.operations
+            node,
+            parts.configured,
+            parts.switcher,
+            self,
+            world.random,
+            parts.shards.operations,
+            parts.scaling,
         )
         reactor.on_event = parts.events(listener_events, nursery).take
         for listener in listeners.search:
@@ -192,6 +206,7 @@ class Launcher:
     def _open_core(self, reactor: Reactor) -> Node:
         """Open the data directory. The core's events wait in the backlog until `Parts` exists."""
         settings = self._settings
+        self._world.extend_start(RECOVERY_S, "opening the data directory")
         node = Node.open(
             settings.directory,
             reactor,
@@ -239,8 +254,12 @@ class Launcher:
             self._stopping.watch(parts.node)
             is_due = self.restarts_at is not None and self.restarts_at <= parts.node.now()
             if is_due and phase == "serving" and not parts.configured.known.is_paused:
-                self.stop(restarts=True)
-        self._reactor.describe(self._health.profile(phase))
+                self.stop(grace_s=self.restart_grace_s, restarts=True)
+        profile = self._health.profile(phase)
+        self._reactor.describe(profile)
+        if phase == "starting" and trio.current_time() >= self._extended_at + EXTEND_EVERY_S:
+            self._extended_at = trio.current_time()
+            self._world.extend_start(EXTENSION_S, json.loads(profile.why or '"starting"'))
 
     def _say(self, own: Member, listeners: Listeners, say_ready: Callable[[str], None]) -> None:
         sessions = self._slots.sessions(self._settings.limits)

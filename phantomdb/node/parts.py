@@ -23,6 +23,8 @@ from phantomdb.cluster.rebalancing.functions import ClusterFunctions
 from phantomdb.cluster.rebalancing.primary import PrimaryRegion
 from phantomdb.cluster.rebalancing.survey import Survey
 from phantomdb.cluster.reports import Reports
+from phantomdb.cluster.scaling.monitor import Monitor
+from phantomdb.cluster.scaling.operations import Operations as ScalingOperations
 from phantomdb.consensus.elections import ElectionController
 from phantomdb.consensus.snapshots import Snapshots
 from phantomdb.core import Node, Reactor
@@ -130,6 +132,14 @@ class Parts:
         searching = partial(self.links.reading, SEARCH)
         self.search = NodeSearch(survey, roster, searching, self.health.search_metrics)
         self._cache = self._make_cache(world, resp_port) if resp_port else None
+        self.scaling = self._make_scaling(survey, world)
+
+    def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:
+        monitor = Monitor(survey, self.roster, world.processors)
+        monitor.other_clients = lambda: self.health.cache_stats().get("resp_clients", 0)
+        scaling = ScalingOperations(monitor, self.shards.operations)
+        self.health.paused_policies = lambda: scaling.store.state.paused_count
+        return scaling
 
     def _make_cache(self, world: World, port: int) -> "CacheService":
         # A node without a Redis listener does not pay for loading the commands and Lua.
@@ -182,6 +192,7 @@ class Parts:
         nursery.start_soon(self._transactions.run)
         nursery.start_soon(self.links.run)
         nursery.start_soon(self._reports.run, lambda: self.links.connected)
+        nursery.start_soon(self.scaling.monitor.run)
         self.shards.start_replicas(nursery)
         house = Housekeeper(self.membership, self._orphaned_schemas)
         arrival = Arrival(self.node, self.membership, self.roster, self.health)
@@ -200,6 +211,7 @@ class Parts:
         nursery.start_soon(house.keep, "switch over", self.switcher.look)
         nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
+        nursery.start_soon(house.keep, "decide on scaling", self.scaling.controller.step)
         if self._cache is not None:
             await nursery.start(self._cache.run)
 

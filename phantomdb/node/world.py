@@ -68,6 +68,20 @@ class RealClock:
         time.sleep(seconds)
 
 
+class RealProcessors:
+    """The process's share of the machine's processors."""
+
+    @property
+    def count(self) -> float:
+        """Its affinity, or less under a cgroup's quota. Both may change while it runs."""
+        quotas = cpu_quotas(_read(_OWN_CGROUPS), _CGROUPS)
+        return processors_of(len(os.sched_getaffinity(0)), quotas)
+
+    def used_s(self) -> float:
+        """Return the processor time of all threads so far."""
+        return time.process_time()
+
+
 class RealListener:
     """A listening socket that is served by the reactor."""
 
@@ -260,6 +274,7 @@ class RealWorld:
         self.clock = RealClock()
         self.random = random.SystemRandom()
         self.network = RealNetwork()
+        self.processors = RealProcessors()
 
     @classmethod
     def make(cls) -> Self:
@@ -321,12 +336,18 @@ class RealWorld:
 
         Raises `OSError`.
         """
-        if waiting := os.environ.get("NOTIFY_SOCKET"):
-            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as telling:
-                telling.sendto(b"READY=1", socket.MSG_DONTWAIT, re.sub("^@", "\0", waiting))
+        _notify("READY=1")
         data = line.encode() + b"\n"
         while data:
             data = data[os.write(descriptor, data) :]
+        with contextlib.suppress(OSError):
+            _notify("STATUS=serving")
+
+    def extend_start(self, seconds: float, status: str) -> None:
+        """Ask systemd, if it is waiting, to wait that much longer, and give it a line of status."""
+        line = " ".join(status.split())
+        with contextlib.suppress(OSError):
+            _notify(f"EXTEND_TIMEOUT_USEC={round(seconds * 1e6)}\nSTATUS={line}")
 
     @staticmethod
     def start_anew() -> NoReturn:
@@ -351,6 +372,14 @@ class RealWorld:
         own = _read(_OWN_CGROUPS)
         bounds = [_read(_CGROUPS / file) for file in memory_bound_files(own)]
         return memory_of(_read(_MEMINFO), bounds)
+
+
+def _notify(message: str) -> None:
+    """Send a message of sd_notify, if systemd has asked for them. Raises `OSError`."""
+    if address := os.environ.get("NOTIFY_SOCKET"):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+            data = message.encode(errors="replace")
+            sender.sendto(data, socket.MSG_DONTWAIT, re.sub("^@", "\0", address))
 
 
 def _read(path: Path) -> str:
@@ -390,9 +419,14 @@ def cpu_quotas(own_cgroups: str, root: Path) -> list[str]:
 
 
 def cores_of(affinity: int, quotas: Sequence[str]) -> int:
-    """Return the least of `affinity` and the quotas, rounded up; `max` and -1 are no limit."""
+    """Return `processors_of`, rounded up."""
+    return math.ceil(processors_of(affinity, quotas))
+
+
+def processors_of(affinity: int, quotas: Sequence[str]) -> float:
+    """Return the least of `affinity` and the quotas; `max` and -1 are no limit."""
     found = (re.fullmatch(r"([1-9]\d{0,19})\s+([1-9]\d{0,19})", it.strip()) for it in quotas)
-    return min([affinity, *(math.ceil(int(it[1]) / int(it[2])) for it in found if it)])
+    return min([affinity, *(int(it[1]) / int(it[2]) for it in found if it)])
 
 
 def memory_bound_files(own_cgroups: str) -> list[str]:

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from phantomdb.base.settings import Network
+from phantomdb.scaling.usage import Usage
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +54,7 @@ class MemberHealth:
     membership: str = "joining"
     #: Whether it votes in the system group.
     is_voter: bool = False
+    usage: Usage | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +101,6 @@ class Health(Protocol):
         """Return the members and groups."""
         ...
 
-    def metrics(self) -> tuple[bytes, str]:
-        """Return the Prometheus text and its content type."""
+    def metrics(self, accept: str = "") -> tuple[bytes, str]:
+        """Return the metrics in the format that an Accept header asks for, and its content type."""
         ...

@@ -1,6 +1,7 @@
 """Exports the core's counters as Prometheus text. Only this module imports prometheus-client."""
 
 import math
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -10,14 +11,16 @@ from prometheus_client.core import (
     HistogramMetricFamily,
     Metric,
 )
-from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
+from prometheus_client.exposition import choose_encoder
 
 from phantomdb.core import GroupStatus
 from phantomdb.core.distributions import Distributions, Histogram
 from phantomdb.core.profile import SERVER_VERSION
+from phantomdb.scaling.usage import Usage
 from phantomdb.serve.health import ClusterHealth
 from phantomdb.serve.search_metrics import COUNTERS, HISTOGRAMS, SearchMetrics
 
+_OPENMETRICS = "application/openmetrics-text"
 _GAUGES = {
     "table_bytes": "Bytes in table files.",
     "memtable_bytes": "Bytes in memtables, including frozen ones.",
@@ -149,16 +152,30 @@ def exposition(
     groups: Sequence[GroupStatus],
     cluster: ClusterHealth,
     search: SearchMetrics | None = None,
+    *,
+    accept: str = "",
 ) -> tuple[bytes, str]:
-    """Return the text of `/metrics` and its content type."""
+    """Return the text of `/metrics` and its content type, as the header `accept` asks."""
     metrics = [
         *_of_stats(stats),
         *_of_distributions(distributions),
         *_of_search(search or SearchMetrics()),
         *_of_groups(groups),
         *_of_cluster(cluster),
+        *_of_scaling(cluster, stats.get("paused_policies", 0)),
     ]
-    return generate_latest(_Collected(metrics)), CONTENT_TYPE_LATEST
+    wanted = f"{_OPENMETRICS};version=1.0.0" if _prefers_openmetrics(accept) else "text/plain"
+    encode, content_type = choose_encoder(wanted)
+    return encode(_Collected(metrics)), content_type
+
+
+def _prefers_openmetrics(accept: str) -> bool:
+    """Read an Accept header. The library would ignore its weights, and echo its parameters."""
+    weights: dict[str, float] = {}
+    for offer in accept.lower().split(","):
+        kind, weight = offer.partition(";")[0].strip(), re.search(r";\s*q=([01](\.\d+)?)", offer)
+        weights[kind] = max(weights.get(kind, 0), float(weight[1]) if weight else 1)
+    return 0 < weights.get(_OPENMETRICS, 0) >= weights.get("text/plain", 0)
 
 
 def _of_stats(stats: Mapping[str, int]) -> Iterator[Metric]:
@@ -265,6 +282,19 @@ def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
         family = GaugeMetricFamily(name, help_, labels=["scope", "name"])
         family.add_metric([cluster.scope, own.name], math.nan if value is None else value)
         yield family
+
+
+def _of_scaling(cluster: ClusterHealth, paused: int) -> Iterator[Metric]:
+    own = next(member for member in cluster.members if member.name == cluster.answered_by)
+    usage = own.usage or Usage(0, 0, 0, 0)
+    for name, help_, value in (
+        ("usage_cpu_ratio", "Share of its processors that the node used in 2 s.", usage.cpu / 100),
+        ("usage_disk_ratio", "Share of the data directory's disk in use.", usage.disk / 100),
+        ("usage_connections", "Open connections of SQL and Redis clients.", usage.connections),
+        ("usage_statements_per_second", "The rate of statements over 2 s.", usage.statements),
+        ("scaling_paused_policies", "Scaling policies that wait to be resumed.", paused),
+    ):
+        yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=value)
 
 
 def _by(name: str, help_: str, label: str, counts: Mapping[str, int]) -> CounterMetricFamily:

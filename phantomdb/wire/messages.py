@@ -288,7 +288,7 @@ class NodeReport(Message):
 
     `position` is the bytes of entries applied. The lag is meaningful only once `has_caught_up`.
     `read_port` is the port of `--listen-pg-read`, or 0. `linked` are the nodes that it hears from,
-    itself included; older releases send none.
+    itself included. `usage` is `Usage.to_wire`. Older releases send neither.
     """
 
     phase: str
@@ -300,12 +300,15 @@ class NodeReport(Message):
     read_port: int
     tags: dict[str, str]
     linked: list[int] = dataclasses.field(default_factory=list)
+    usage: list[int] = dataclasses.field(default_factory=list)
 
     def __post_init__(self) -> None:
         """Reject values that could not be displayed."""
         _check_texts([text for pair in dict(self.tags).items() for text in pair])
         if not all(type(node) is int and 0 <= node <= _KEY_MAX for node in self.linked):
             raise ValueError("a node id has 32 bits")
+        if not all(type(it) is int and 0 <= it <= _NUMBER_MAX for it in self.usage):
+            raise ValueError("a figure of usage has 64 bits")
         if self.position > _NUMBER_MAX >> 1 or self.lag_ms > _NUMBER_MAX >> 11:
             raise ValueError("a position and a lag in microseconds have 63 bits")
 

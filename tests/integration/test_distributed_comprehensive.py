@@ -20,6 +20,7 @@ from kit.plans import (
 )
 from kit.purchases import run_purchase
 from kit.rebalancing import run, wait_moved, wait_moving, wait_no_strays
+from kit.scaling import crowd, decisions, local_scaler, set_policy, wait_plan, wait_rest
 from kit.spread import distribute, wait_spread
 from kit.steady import settled
 from kit.steady import settled as steady
@@ -124,6 +125,51 @@ class TestDistributedComprehensive:
                 compare()
                 victim.wait_ready()
                 wait_caught_up(cluster, victim)
+
+    def test_elastic_scaling_under_load(self, tmp_path: Path, record_property) -> None:
+        books, scaled, sizes = Books(), tmp_path / "scaled", set()
+
+        def reaches(state: str):
+            def holds(plan) -> bool:
+                sizes.add(len(plan["members"]))
+                return plan["action"] and plan["action"]["state"] == state
+
+            return holds
+
+        with running_cluster(tmp_path) as cluster, local_scaler(cluster.nodes[0], scaled) as scaler:
+            node = cluster.nodes[0]
+            open_bank(cluster, shards=10)
+            with Tellers(cluster, books):
+                books.wait_for(20)
+                with crowd(node, 150):
+                    began = time.monotonic()
+                    set_policy(node, "load", target=20, max_nodes=5, for_s=2)
+                    wait_plan(node, "it grows", reaches("growing"))
+                    scaler.kill()
+                    scaler.start()
+                    plan = wait_rest(node, 5)
+                    record_property("growth_s", time.monotonic() - began)
+                    assert "has its maximum of 5 nodes" in plan["why"]
+                    usage = [member["usage"] for member in plan["members"]]
+                    assert sum(it["connections"] for it in usage) >= 150
+                    assert sum(it["statements"] for it in usage) > 0
+                    assert all(it["cpu"] > 0 and it["disk"] > 0 for it in usage)
+                    shares = run(node, "rebalance", "status")["nodes"]
+                    assert {it["copies"] for it in shares} <= {5, 6, 7}, shares
+
+                # Without its runner, the cluster finishes the drain and keeps the machine.
+                wait_plan(node, "it drains", reaches("draining"))
+                scaler.kill()
+                wait_plan(node, "the victim is removed", reaches("removed"))
+                assert (scaled / "auto2").exists()
+                scaler.start()
+                assert "has its minimum of 3 nodes" in wait_rest(node, 3)["why"]
+                books.wait_for(20)
+            assert sizes <= {3, 4, 5}
+            assert [it["copies"] for it in wait_moved(node)["nodes"]] == [10] * 3
+            assert not list(scaled.glob("*.json"))
+            assert "the maximum is 5" in decisions(node, "load")["grow from 3 to 5 nodes"]
+            audit(cluster.nodes, books)
 
     def test_data_rebalancing_after_node_addition(self, tmp_path):
         digest = """

@@ -36,6 +36,7 @@ from kit.rebalancing import (
     wait_no_strays,
     wait_status,
 )
+from kit.scaling import crowd, decisions, local_scaler, wait_rest
 from kit.spread import shard_of
 from kit.steady import settled
 
@@ -177,6 +178,28 @@ class TestDistributedIntegration:
                 assert strategies(many, sql) == expected
                 answers = (settled(partial(db.execute, sql)).fetchall() for db in (one, many))
                 assert is_same_answer(sql, *answers), sql
+
+    def test_elastic_scaling(self, tmp_path: Path) -> None:
+        scaled = tmp_path / "scaled"
+        with running_cluster(tmp_path) as cluster, local_scaler(cluster.nodes[0], scaled):
+            node = cluster.nodes[0]
+            open_bank(cluster)
+            options = "--metric connections --target 10 --for 2 --cooldown 1 --mode auto"
+            run(node, "scale", "policy", "set", "crowd", *options.split())
+            with crowd(node, 39):
+                assert wait_rest(node, 4)["members"][-1]["name"] == "auto1"
+                assert all(it["copies"] for it in run(node, "rebalance", "status")["nodes"])
+            wait_rest(node, 3)
+            wait_members(cluster.nodes)
+            assert sorted(it.name for it in scaled.iterdir()) == ["auto1.log", "scale.lock"]
+            audit(cluster.nodes, Books())
+
+            decided = decisions(node, "crowd")
+            assert "above the high mark of 12.5" in decided["grow from 3 to 4 nodes"]
+            assert "below the low mark of 6" in decided["shrink from 4 to 3 nodes"]
+            listing = command(node, "decision", "list", "--limit", "100").stdout
+            steps = ("policy crowd: grown to 4", "auto1 is to be removed", "and released auto1")
+            assert sorted(steps, key=listing.index) == list(steps)
 
     def test_data_rebalancing(self, tmp_path):
         with running_cluster(tmp_path) as cluster, session(cluster.nodes[0]) as db:

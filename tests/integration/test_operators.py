@@ -6,7 +6,9 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from http.client import HTTPConnection
 from pathlib import Path
 
 import asyncpg
@@ -22,11 +24,17 @@ from kit.availability import (
     wait_decided,
 )
 from kit.cluster import running_cluster, session, wait_until
+from kit.shims.troubled import Trouble
 from kit.stuck_node import Stuck
+from kit.writer import writing
+from prometheus_client.openmetrics.parser import (
+    text_string_to_metric_families as openmetrics_families,
+)
+from prometheus_client.parser import text_string_to_metric_families
 
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.client.processes import COMMAND, Cluster, NodeProcess
 from phantomdb.demo.sessions import connect
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
@@ -257,3 +265,71 @@ def test_the_demo_of_a_failover_keeps_all_money(tmp_path: Path) -> None:
     assert "through HAProxy" in shown
     assert shown.count("longest gap") == 3
     assert "6 of 6 checks hold" in shown
+
+
+@pytest.mark.patroni
+def test_a_trailing_slash_is_accepted(node: NodeProcess) -> None:
+    for path in ("/primary", "/replica", "/readiness", "/cluster", "/config", "/history"):
+        assert (
+            status(node, f"{path}/") == status(node, path) == (503 if path == "/replica" else 200)
+        )
+    assert get(node, "/liveness/") == get(node, "/liveness")
+
+
+@pytest.mark.patroni
+def test_the_primary_needs_the_tags_that_a_check_for_reads_asks_for(tmp_path: Path) -> None:
+    with running_cluster(tmp_path, nodes=1, command=(*COMMAND, "--tags=zone=a")) as cluster:
+        [node] = settled(cluster.nodes)
+        for path in ("/read-only", "/read-only-sync"):
+            assert [status(node, f"{path}?tag_zone={zone}") for zone in "ab"] == [200, 503]
+        assert status(node, "/primary?tag_zone=b") == 200
+
+        admin = Admin(node.admin)
+        for timeout in (0, -1, "soon", True, [1]):
+            assert admin.exchange("POST", "/restart", {"timeout": timeout})[0] == 400
+        later = {"timeout": "2min", "schedule": "2999-01-01T00:00Z"}
+        assert admin.exchange("POST", "/restart", later)[0] == 202
+        assert admin.exchange("POST", "/restart", {"timeout": 1})[0] == 202
+        node.wait_ready()
+
+
+@pytest.mark.slow
+@pytest.mark.patroni
+def test_a_replica_is_not_ready_while_it_lags(tmp_path: Path) -> None:
+    trouble = Trouble(tmp_path)
+    with running_cluster(tmp_path, command=trouble.command) as cluster:
+        primary, replica, _ = settled(cluster.nodes)
+        Admin(primary.admin).ask("PATCH", "/config", {"maximum_lag_on_failover": 0})
+        trouble.slow_syncs([replica.name], ms=700)
+        with writing(primary.pg, every_s=0.02):
+
+            def lags() -> bool:
+                codes = [status(replica, f"/readiness{query}") for query in ("", "?lag=1GB")]
+                replica.watch(0.1)
+                return (
+                    codes == [503, 200]
+                    and "it lags" in Admin(replica.admin).exchange("GET", "/readiness")[1]
+                )
+
+            wait_until(replica, "only the default limit is exceeded", lags)
+        wait_until(replica, "it is ready again", lambda: status(replica, "/readiness") == 200)
+
+
+@pytest.mark.parametrize(
+    ("accept", "content_type"),
+    [
+        ("*/*", "text/plain; version=0.0.4"),
+        ("application/openmetrics-text;version=1.0.0,*/*;q=0.1", "application/openmetrics-text"),
+        ("application/openmetrics-text;version=x.", "application/openmetrics-text; version=1.0.0"),
+        ("application/openmetrics-text;q=0.2, text/plain;q=0.5", "text/plain"),
+    ],
+)
+def test_metrics_come_in_the_format_that_is_asked_for(node: NodeProcess, accept, content_type):
+    with closing(HTTPConnection(node.admin.host, node.admin.port, timeout=30)) as connection:
+        connection.request("GET", "/metrics", headers={"Accept": accept})
+        response = connection.getresponse()
+        text, given = response.read().decode(), response.getheader("content-type")
+    assert response.status == 200
+    assert given.startswith(content_type)
+    parse = openmetrics_families if "openmetrics" in given else text_string_to_metric_families
+    assert "phantomdb_usage_cpu_ratio" in [family.name for family in parse(text)]

@@ -41,7 +41,7 @@ SAID = {"BSD 2-Clause License": "BSD-2-Clause", "MIT style": "MIT"}
 #: Fields that every line has.
 FIELDS = {"name", "use", "does", "why", "turned_down", "licence"}
 OPTIONAL = {"licence_exception", "named_in", "why_several", "released"}
-USES = {"run", "client", "test", "bench", "lint", "build", "data"}
+USES = {"run", "client", "kubernetes", "test", "bench", "lint", "build", "data"}
 #: Names of modules that are not those of their packages.
 MODULES = {
     "_pytest": "pytest",
@@ -49,6 +49,7 @@ MODULES = {
     "opensearchpy": "opensearch-py",
     "prometheus_client": "prometheus-client",
     "pytest_benchmark": "pytest-benchmark",
+    "yaml": "pyyaml",
 }
 
 
@@ -176,7 +177,7 @@ def test_a_dependency_has_one_line() -> None:
 
 def test_python_packages_are_those_that_the_project_asks_for() -> None:
     asked = asked_for()
-    for use in ("run", "client", "bench", "lint", "build"):
+    for use in ("run", "client", "kubernetes", "bench", "lint", "build"):
         assert {name for name, line in PYTHON.items() if line["use"] == use} == asked[use], use
     tests = {name for name, line in PYTHON.items() if line["use"] == "test"}
     assert tests == asked["test"] - asked["client"]
@@ -210,7 +211,7 @@ def test_a_python_package_declares_the_licence_of_its_line(name: str) -> None:
 def test_our_python_imports_only_what_has_a_line() -> None:
     imported = imports("phantomdb")
     for name, files in imported.items():
-        assert PYTHON[name]["use"] in ("run", "client"), files
+        assert PYTHON[name]["use"] in ("run", "client", "kubernetes"), files
     for name, line in PYTHON.items():
         if "named_in" in line:
             assert_named_only_there(line, imported.get(name, set()))

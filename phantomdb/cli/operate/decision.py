@@ -12,8 +12,8 @@ from phantomdb.client.admin import Absent
 def decision() -> None:
     """Show cluster events and their causes.
 
-    A decision records an election, a switchover, a change in a member's state or a lost quorum.
-    Needs phantom_monitor.
+    A decision records an election, a switchover, a change in a member's state, a lost quorum, a
+    job, or what a scaling policy has decided. Needs phantom_monitor.
     """
 
 

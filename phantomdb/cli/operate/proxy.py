@@ -32,9 +32,28 @@ def proxy() -> None:
     show_default=True,
     help="Maximum lag of a replica that gets readers, in bytes, kB, MB, GB, ms or s.",
 )
-def haproxy(api: Remote, *, bind: str, ports: tuple[int, ...], lag: str) -> None:
+@click.option(
+    "--nameserver",
+    "nameservers",
+    type=Address.parse,
+    multiple=True,
+    metavar="IP:PORT",
+    help="A DNS server for the nodes' names. Can be repeated.  [default: those of resolv.conf]",
+)
+@click.option("--no-resolve", is_flag=True, help="Resolve names only when HAProxy starts.")
+def haproxy(
+    api: Remote,
+    *,
+    bind: str,
+    ports: tuple[int, ...],
+    lag: str,
+    nameservers: tuple[Address, ...],
+    no_resolve: bool,
+) -> None:
     """Print a complete haproxy.cfg for the cluster's members."""
     if not re.fullmatch(r"[0-9]+([kMGT]?B|m?s)?", lag):
         raise click.BadParameter(f"{lag!r} is not a lag such as 10MB or 2s", param_hint="--lag")
     fronts = Fronts(*(Address(bind, port) for port in ports))
-    api.done(configuration(api.cluster().members, fronts, lag=lag).rstrip())
+    members = api.cluster().members
+    text = configuration(members, fronts, lag=lag, resolves=not no_resolve, nameservers=nameservers)
+    api.done(text.rstrip())

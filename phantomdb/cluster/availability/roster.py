@@ -17,6 +17,7 @@ from phantomdb.cluster.links import Links
 from phantomdb.cluster.reports import Reported
 from phantomdb.core import GroupStatus, Node
 from phantomdb.core.profile import Lag
+from phantomdb.scaling.usage import Usage
 from phantomdb.wire import messages
 from phantomdb.wire.messages import NodeReport
 
@@ -49,6 +50,13 @@ class Seen:
         return Lag(self.report.lag_bytes, self.report.lag_ms)
 
     @property
+    def usage(self) -> Usage | None:
+        """The member's usage, if it is reachable and reports it."""
+        if self.report is None or self.state in AWAY:
+            return None
+        return Usage.from_wire(self.report.usage)
+
+    @property
     def shuns_leading(self) -> bool:
         """Whether the member is tagged `nofailover`."""
         return self.report is not None and self.report.tags.get("nofailover") == "true"
@@ -79,6 +87,10 @@ class Roster:
     def heard(self, peer: int, report: NodeReport) -> None:
         """Store a member's report."""
         self._told[peer] = (report, trio.current_time())
+
+    def set_usage(self, usage: Usage) -> None:
+        """Set the usage that this node reports from now on."""
+        self._own = replace(self._own, usage=usage.to_wire())
 
     def heard_of_groups(self, groups: Sequence[Reported]) -> None:
         """Record a leader's commit indexes, unless they are from another term."""

@@ -5,7 +5,7 @@ whose leader carries it out. So a request outlives its client, and two requests 
 cannot combine into an unsafe one.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TypeVar
@@ -18,6 +18,7 @@ from phantomdb.cluster.journal import Journal
 from phantomdb.cluster.nodes import NodeEntry, NodeState
 from phantomdb.cluster.rebalancing.controller import decision_of
 from phantomdb.cluster.rebalancing.survey import Survey
+from phantomdb.core.rows import RowWrite
 from phantomdb.sharding import jobs, safety
 from phantomdb.sharding.jobs import ClusterState, Job, Progress, Rebalancing
 from phantomdb.sharding.placement import has_quorum
@@ -165,8 +166,13 @@ class Operations:
         names = ", ".join(it.name for it in nodes.live.values())
         raise UsageError(f"{name} is not a member", hint=f"The members are {names}.")
 
-    async def drain(self, name: str, author: str, *, removes: bool) -> list[str]:
-        """Begin to empty a node, and to remove it then if `removes`. Returns warnings."""
+    async def drain(
+        self, name: str, author: str, *, removes: bool, beside: Sequence[RowWrite] = ()
+    ) -> list[str]:
+        """Begin to empty a node, and to remove it then if `removes`. Returns warnings.
+
+        The rows `beside` are written in the same entry.
+        """
 
         async def act(state: Rebalancing, cluster: ClusterState) -> list[str]:
             node = self.member(name).id
@@ -174,7 +180,7 @@ class Operations:
             leaving = {**state.leaving, node: removes or state.leaving.get(node, False)}
             what = f"{name} is to be {'removed' if removes else 'drained'}"
             await self._set_state(
-                node, NodeState.DRAINING, replace(state, leaving=leaving), what, author
+                node, NodeState.DRAINING, replace(state, leaving=leaving), what, author, beside
             )
             return warnings
 
@@ -197,10 +203,16 @@ class Operations:
         await self._attempt(act)
 
     async def _set_state(
-        self, node: int, new: NodeState, state: Rebalancing, what: str, author: str
+        self,
+        node: int,
+        new: NodeState,
+        state: Rebalancing,
+        what: str,
+        author: str,
+        beside: Sequence[RowWrite] = (),
     ) -> None:
         membership = self.survey.membership
-        seen, rows = membership.nodes, self._store.writes(state)
+        seen, rows = membership.nodes, [*self._store.writes(state), *beside]
         why = f"{author} has asked for it"
         decision = {"kind": "drain", "subject": seen.name_of(node), "what": what, "why": why}
         rows += await Journal(self.survey.node, DECISIONS).writes(decision)

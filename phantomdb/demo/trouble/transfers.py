@@ -63,7 +63,7 @@ def balances_after(numbers: Iterable[int]) -> dict[int, int]:
 
 
 @contextmanager
-def auditing(node: NodeProcess) -> Iterator[Counter[int]]:
+def auditing(node: NodeProcess, *, pause_s: float = AUDIT_PAUSE_S) -> Iterator[Counter[int]]:
     """Sum all balances through `node`, again and again, while the block runs.
 
     Yields how often each sum was read; that is complete once the block has ended. A sum that fails
@@ -73,7 +73,7 @@ def auditing(node: NodeProcess) -> Iterator[Counter[int]]:
     stop = Event()
 
     def audit(db: Connection) -> None:
-        while not stop.wait(AUDIT_PAUSE_S):
+        while not stop.wait(pause_s):
             try:
                 [(total,)] = db.execute("SELECT sum(balance)::bigint FROM accounts")
             except psycopg.Error as error:

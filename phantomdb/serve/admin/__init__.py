@@ -9,5 +9,6 @@ config    /config
 records   the routes under /v1: decisions, audit, tokens
 shards    /v1/shards
 rebalancing  /v1/rebalance, and draining and removing nodes
+scaling   /v1/scale
 ```
 """

@@ -13,6 +13,7 @@ from phantomdb.cluster.availability.configuration import Configured
 from phantomdb.cluster.availability.switchover import Switcher
 from phantomdb.cluster.journal import Journal
 from phantomdb.cluster.rebalancing.operations import Operations
+from phantomdb.cluster.scaling.operations import Operations as ScalingOperations
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
 from phantomdb.core.rows import RowWrite
@@ -28,6 +29,8 @@ class Process(Protocol):
 
     #: The time of a scheduled restart, if any.
     restarts_at: datetime | None
+    #: The grace period of that restart, if it is not the usual one.
+    restart_grace_s: float | None
 
     def stop(self, *, grace_s: float | None = None, restarts: bool = False) -> None:
         """Begin a graceful shutdown, optionally with another grace period."""
@@ -48,6 +51,7 @@ class Services:
     process: Process
     random: Random
     rebalancing: Operations
+    scaling: ScalingOperations
 
 
 @dataclass(frozen=True, slots=True)

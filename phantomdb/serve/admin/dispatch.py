@@ -22,9 +22,10 @@ from phantomdb.base.errors import (
 )
 from phantomdb.cluster.availability.switchover import NoSwitchover
 from phantomdb.cluster.rebalancing.operations import PolicyRefused
+from phantomdb.cluster.scaling.operations import NotFound
 from phantomdb.core import Reactor
 from phantomdb.core.events import HttpRequest
-from phantomdb.serve.admin import config, patroni, rebalancing, records, regions, shards
+from phantomdb.serve.admin import config, patroni, rebalancing, records, regions, scaling, shards
 from phantomdb.serve.admin.calls import Call, Process, Response, Routes, Services
 from phantomdb.serve.admin.login import (
     Caller,
@@ -48,6 +49,7 @@ ROUTES: Routes = (
     | shards.ROUTES
     | rebalancing.ROUTES
     | regions.ROUTES
+    | scaling.ROUTES
 )
 ROUTES |= changes.ROUTES
 #: The time limit of a request: enough to find a leader and switch over on a slow network.
@@ -61,6 +63,7 @@ _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
     (TooManyGuesses, 429),
     (NoLogin, 401),
     (NotAllowed, 403),
+    (NotFound, 404),
     (Conflict, 409),
     (NoSwitchover, 412),
     (Corrupted, 500),
@@ -90,7 +93,7 @@ class AdminApi:
 
     def asked(self, request: HttpRequest) -> None:
         """Start serving a request."""
-        self._nursery.start_soon(self._serve, request)
+        self._nursery.start_soon(self._serve, replace(request, path=request.path.removesuffix("/")))
 
     async def _serve(self, request: HttpRequest) -> None:
         late = UnknownOutcome(
@@ -116,7 +119,7 @@ class AdminApi:
     async def _answer(self, request: HttpRequest) -> Response:
         method = "GET" if request.method in ("HEAD", "OPTIONS") else request.method
         if method == "GET" and request.path in patroni.VIEWS:
-            return patroni.VIEWS[request.path](self._health())
+            return patroni.VIEWS[request.path](self._health(), request)
         if (method, request.path) not in ROUTES:
             return _no_route(method, request.path)
         is_stop = (method, request.path) == patroni.STOP

@@ -5,6 +5,7 @@ for a stop: a node without a quorum can write none, and logs the request instead
 """
 
 import logging
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, replace
@@ -12,9 +13,11 @@ from dataclasses import asdict, replace
 import trio
 
 from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
+from phantomdb.base.settings import Limits
 from phantomdb.catalog.keys import HISTORY, SYSTEM_GROUP
 from phantomdb.cluster.availability.switchover import NoSwitchover, Switchover
 from phantomdb.cluster.journal import Journal
+from phantomdb.core.events import HttpRequest
 from phantomdb.serve.admin.calls import Call, Response, Routes, taken
 from phantomdb.serve.admin.login import QUORUM_WAIT_S, Power
 from phantomdb.serve.health import Health
@@ -27,6 +30,8 @@ STOP = ("POST", "/sigterm")
 _HISTORY_MAX = 100
 #: The longest grace period that a stop request may ask for.
 _GRACE_S_MAX = 3_600
+#: The units of a restart's timeout, in seconds.
+_UNITS_S = {"": 1, "ms": 0.001, "s": 1, "min": 60, "h": 3_600, "d": 86_400}
 
 
 def cluster(health: Health) -> Response:
@@ -39,6 +44,11 @@ def cluster(health: Health) -> Response:
     told["cluster"] = told["scope"]
     optional = ("pause", "scheduled_switchover")
     return Response.of({name: it for name, it in told.items() if it or name not in optional})
+
+
+def _metrics(health: Health, request: HttpRequest) -> Response:
+    accept = ",".join(value for name, value in request.headers if name == "accept")
+    return Response(200, *health.metrics(accept), headers=(("vary", "accept"),))
 
 
 async def _history(call: Call) -> Response:
@@ -92,17 +102,30 @@ async def _hand_over(call: Call, plan: Switchover, how: str) -> Response:
 
 
 async def _restart(call: Call) -> Response:
-    body, process = call.body("role", "schedule"), call.services.process
+    body, process = call.body("role", "schedule", "timeout"), call.services.process
     role = "primary" if SYSTEM_GROUP in call.services.node.led() else "replica"
     if taken(body, "role", role) != role:
         raise Refused(f"this node is a {role}")
     at = call.future(text) if (text := taken(body, "schedule", "")) else None
+    grace_s = None if body.get("timeout") is None else _grace_within(body["timeout"])
     await call.audit(body)
     if at is None:
-        process.stop(restarts=True)
+        process.stop(grace_s=grace_s, restarts=True)
         return Response.saying("restarting", 202)
-    process.restarts_at = at
+    process.restarts_at, process.restart_grace_s = at, grace_s
     return Response.saying("Restart scheduled", 202)
+
+
+def _grace_within(timeout: object) -> float:
+    """Return the grace period of a restart with Patroni's `timeout`.
+
+    Patroni fails over once the timeout has passed. Here leadership moves first in any case, so the
+    timeout can only shorten the wait for open transactions.
+    """
+    found = re.fullmatch(r"([0-9]{1,12}(?:\.[0-9]{1,12})?) *(ms|s|min|h|d|)", str(timeout))
+    if found is None or not float(found[1]):
+        raise UsageError('timeout must be a positive number of seconds, or text such as "2min"')
+    return min(float(found[1]) * _UNITS_S[found[2]], Limits().grace_s)
 
 
 async def _unschedule_restart(call: Call) -> Response:
@@ -141,9 +164,9 @@ async def _reinitialize(_call: Call) -> Response:
 
 
 #: Routes that need no login, and work even while the node is starting.
-VIEWS: dict[str, Callable[[Health], Response]] = {
-    "/cluster": cluster,
-    "/metrics": lambda health: Response(200, *health.metrics()),
+VIEWS: dict[str, Callable[[Health, HttpRequest], Response]] = {
+    "/cluster": lambda health, _request: cluster(health),
+    "/metrics": _metrics,
 }
 ROUTES: Routes = {
     ("GET", "/history"): (Power.NONE, _history),

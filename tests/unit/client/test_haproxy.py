@@ -39,3 +39,14 @@ def test_an_outside_member_with_its_admin_listener_on_loopback_is_refused(
 )
 def test_every_other_layout_gets_its_file(host: str, admin: str, server: str) -> None:
     assert configuration([member("n1", host, admin)], FRONTS).count(f"server n1 {server}\n") == 3
+
+
+def test_only_names_that_dns_can_know_are_resolved_at_run_time() -> None:
+    hosts = ("db1.example", "10.0.0.2", "localhost")
+    members = [member(f"n{number}", host, host) for number, host in enumerate(hosts)]
+    text = configuration(members, FRONTS)
+    assert "resolvers names\n    parse-resolv-conf\n" in text
+    assert text.count("db1.example:5432 check port 5434 resolvers names init-addr libc,none\n") == 3
+    assert text.count("init-addr") == 3
+    assert "resolvers" not in configuration(members[1:], FRONTS)
+    assert "resolvers" not in configuration(members, FRONTS, resolves=False)

@@ -50,29 +50,34 @@ impl Health<'_> {
         let is_fit =
             serves && self.role_status.disk_waits_ns <= STALL_NS && self.age_ns < SILENCE_NS;
         let primary = serves && is_primary;
-        let takes_reads = is_fit && !is_primary && self.is_tagged_for(request);
+        let has_tags = self.has_tags_of(request);
+        let takes_reads =
+            is_fit && !is_primary && has_tags && !self.has_tag("noloadbalance", "true");
         let replica = takes_reads
             && self.is_near(request)
             && self.profile.lag.is_some_and(|(_, ms)| ms <= LAG_MS_MAX);
         let is_voter = !self.profile.is_learner;
-        let (holds, routes) = match request.path.as_str() {
-            "/" | "/primary" | "/read-write" | "/master" | "/leader" => (primary, true),
+        let path = request.path.strip_suffix('/').unwrap_or(&request.path);
+        let (holds, routes) = match path {
+            "" | "/primary" | "/read-write" | "/master" | "/leader" => (primary, true),
             "/replica" => (replica, true),
             // Commits wait for a majority of the voters, and never for a learner.
             "/sync" | "/synchronous" | "/quorum" => (replica && is_voter, true),
             "/async" | "/asynchronous" => (replica && !is_voter, true),
             "/standby-leader" | "/standby_leader" => (false, true),
             "/read-only-sync" | "/read-only-synchronous" | "/read-only-quorum" => {
-                (primary || replica && is_voter, true)
+                (primary && has_tags || replica && is_voter, true)
             }
-            "/read-only" => (primary || takes_reads && self.is_near(request), true),
+            "/read-only" => (primary && has_tags || takes_reads && self.is_near(request), true),
             "/writable" => (is_fit && has_leaders, true),
             "/health" => (serves, false),
-            "/readiness" => (is_fit && has_leaders && (is_primary || self.is_near(request)), false),
+            "/readiness" => {
+                (is_fit && has_leaders && (is_primary || self.is_current(request)), false)
+            }
             "/liveness" | "/patroni" => (true, false),
             _ => return None,
         };
-        let body = match request.path.as_str() {
+        let body = match path {
             _ if request.method == "OPTIONS" => String::new(),
             "/liveness" => r#"{"state": "running"}"#.to_owned(),
             "/readiness" => self.readiness(holds),
@@ -83,16 +88,24 @@ impl Health<'_> {
         Some(Checked { response, invites: holds && routes })
     }
 
-    /// Whether the node is not tagged `noloadbalance`, and has each tag requested by
-    /// `tag_NAME=VALUE`.
-    fn is_tagged_for(&self, request: &Request) -> bool {
-        let has = |name, value: &str| {
-            self.profile.tags.iter().any(|(it, its)| it == name && its.eq_ignore_ascii_case(value))
-        };
+    fn has_tag(&self, name: &str, value: &str) -> bool {
+        self.profile.tags.iter().any(|(it, its)| it == name && its.eq_ignore_ascii_case(value))
+    }
+
+    /// Whether the node has each tag requested by `tag_NAME=VALUE`.
+    fn has_tags_of(&self, request: &Request) -> bool {
         let mut asked = request
             .parameters()
             .filter_map(|(name, value)| Some((name.strip_prefix("tag_")?, value)));
-        !has("noloadbalance", "true") && asked.all(|(name, value)| has(name, value))
+        asked.all(|(name, value)| self.has_tag(name, value))
+    }
+
+    /// Whether the lag is within `lag=`, or else within the cluster's limit.
+    fn is_current(&self, request: &Request) -> bool {
+        if request.parameters().any(|(name, _)| name == "lag") {
+            return self.is_near(request);
+        }
+        self.profile.lag.is_some_and(|(bytes, _)| bytes <= self.profile.lag_bytes_max)
     }
 
     /// Whether the lag is within `lag=`, in bytes or in time. An invalid amount fails the check.
@@ -176,9 +189,20 @@ mod tests {
 
     /// The checks that a serving replica passes after a change.
     fn passed(change: impl FnOnce(&mut RoleStatus, &mut Profile, &mut Nanos)) -> String {
+        passed_of(ASKED, change)
+    }
+
+    fn passed_of(
+        asked: &str,
+        change: impl FnOnce(&mut RoleStatus, &mut Profile, &mut Nanos),
+    ) -> String {
         let mut role_status = RoleStatus { has_leaders: true, ..RoleStatus::default() };
-        let mut profile =
-            Profile { phase: Phase::Serving, lag: Some((1_025, 1_001)), ..Profile::default() };
+        let mut profile = Profile {
+            phase: Phase::Serving,
+            lag: Some((1_025, 1_001)),
+            lag_bytes_max: 1_025,
+            ..Profile::default()
+        };
         let mut age_ns = 0;
         change(&mut role_status, &mut profile, &mut age_ns);
         let passes = |target: &&str| {
@@ -192,7 +216,15 @@ mod tests {
             let checked = Health { role_status, profile: &profile, age_ns }.check(&request);
             checked.expect("it is a check").response.status == 200
         };
-        ASKED.split(' ').filter(passes).collect::<Vec<_>>().join(" ")
+        asked.split(' ').filter(passes).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn readiness_applies_the_lag_limit_unless_the_check_names_one() {
+        let asked = "/readiness /readiness/ /readiness?lag=2kB /readiness?lag=1kB";
+        assert_eq!(passed_of(asked, |_, _, _| ()), "/readiness /readiness/ /readiness?lag=2kB");
+        assert_eq!(passed_of(asked, |_, it, _| it.lag_bytes_max = 1_024), "/readiness?lag=2kB");
+        assert_eq!(passed_of(asked, |own, it, _| (own.is_primary, it.lag) = (true, None)), asked);
     }
 
     #[test]
@@ -208,7 +240,7 @@ mod tests {
         );
         assert_eq!(passed(|_, it, _| it.lag = Some((0, LAG_MS_MAX + 1))), reads(""));
         assert_eq!(passed(|_, it, _| it.is_learner = true), reads("/replica /async "));
-        assert_eq!(passed(|_, it, _| it.lag = None), reads(""));
+        assert_eq!(passed(|_, it, _| it.lag = None), "/read-only /writable /health /liveness");
         assert_eq!(
             passed(|_, it, _| it.tags = tag("zone", "a")),
             reads("/replica /replica?tag_zone=a ")

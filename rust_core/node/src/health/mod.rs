@@ -85,6 +85,8 @@ pub struct Profile {
     pub copies: Map<u32, Vec<u32>>,
     /// Whether this node has no vote in the system group.
     pub is_learner: bool,
+    /// The most that a ready replica may lag, unless the check names its own limit.
+    pub lag_bytes_max: u64,
 }
 
 impl Profile {
@@ -135,6 +137,7 @@ impl Profile {
                 shardless: input.decode()?,
                 copies: input.decode::<Vec<_>>()?.into_iter().collect(),
                 is_learner: input.decode()?,
+                lag_bytes_max: input.decode().unwrap_or(u64::MAX),
             })
         };
         read().map_err(|error| {
