@@ -33,6 +33,10 @@ jobs:
         uses: actions/setup-node@v4
         with:
           node-version: 20
+      - if: matrix.part == 'slow'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: ci/nightly ${{ matrix.part }}
         env:
           PHANTOM_SPLITS: 30

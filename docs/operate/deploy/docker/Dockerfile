@@ -1,0 +1,23 @@
+# In the root of the repository: docker build -f docs/operate/deploy/docker/Dockerfile -t phantomdb .
+FROM rust:1.95-bookworm AS build
+RUN apt-get update \
+    && apt-get install -y --no-install-recommends clang libclang-dev python3-venv \
+    && python3 -m venv /opt/build
+WORKDIR /source
+COPY Cargo.toml Cargo.lock pyproject.toml README.md LICENSE ./
+COPY rust_core rust_core
+COPY phantomdb phantomdb
+RUN /opt/build/bin/pip wheel --no-deps --wheel-dir /wheels .
+
+FROM python:3.11-slim-bookworm
+RUN --mount=from=build,source=/wheels,target=/wheels \
+    pip install --no-cache-dir "$(echo /wheels/phantomdb-*.whl)[kubernetes]" \
+    && useradd --uid 10001 --user-group --home-dir /var/lib/phantomdb phantomdb \
+    && install -d -m 0700 -o phantomdb -g phantomdb /var/lib/phantomdb
+USER 10001:10001
+VOLUME /var/lib/phantomdb
+ENV PHANTOMDB_DATA=/var/lib/phantomdb/data
+# SQL, peers, and the admin API.
+EXPOSE 5432 7400 8008
+ENTRYPOINT ["phantomdb"]
+CMD ["start"]

@@ -1,0 +1,35 @@
+{{- $name := .Release.Name }}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-nodes
+  labels: {{ include "phantomdb.labels" $name }}
+spec:
+  clusterIP: None
+  # A node becomes ready only after it has reached its peers.
+  publishNotReadyAddresses: true
+  selector: {{ include "phantomdb.selector" (list $name "node") }}
+  ports:
+    - {name: peer, port: 7400}
+    - {name: admin, port: 8008}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{ include "phantomdb.labels" $name }}
+spec:
+  selector: {{ include "phantomdb.selector" (list $name "node") }}
+  ports:
+    - {name: sql, port: 5432}
+    - {name: admin, port: 8008}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  labels: {{ include "phantomdb.labels" $name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{ include "phantomdb.selector" (list $name "node") }}

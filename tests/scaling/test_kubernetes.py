@@ -1,0 +1,193 @@
+"""The manifests and the provider against a real API server, with local nodes in place of pods."""
+
+import json
+import socket
+import subprocess
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+import yaml
+from kit.availability import status
+from kit.cluster import session, wait_until
+from kit.kubernetes import BIN, Kubelet, control_plane, has_kubernetes
+from kit.scaling import SCALE_S, Scaler, crowd, set_policy, wait_rest
+from kit.writer import writing
+
+from phantomdb.base.errors import UsageError
+from phantomdb.client.scaling.kubernetes import KubernetesProvider
+from phantomdb.client.scaling.provider import Members, ProviderFailed
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(not has_kubernetes(), reason="needs the programs of ci/kubernetes"),
+]
+
+DEPLOY = Path(__file__).parents[2] / "docs" / "operate" / "deploy"
+BASE, CHART = DEPLOY / "kubernetes" / "base", DEPLOY / "helm" / "phantomdb"
+MEMBERS = Members("c1", {"phantomdb-0": "127.0.0.1:1"})
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory):
+    with control_plane(tmp_path_factory.mktemp("kubernetes")) as running:
+        yield running
+
+
+def install(plane, namespace):
+    """Apply the plain manifests as the manual says, and return the scaler's kubeconfig."""
+    plane.create_namespace(namespace)
+    files = "-f", BASE / "phantomdb.yaml", "-f", BASE / "scaler.yaml"
+    plane.run("kubectl", "apply", "-n", namespace, *files)
+    resize(plane, namespace, 3)
+    token = plane.run("kubectl", "create", "token", "-n", namespace, "phantomdb-scaler").strip()
+    return plane.write_kubeconfig(namespace, token)
+
+
+def resize(plane, namespace, count):
+    plane.run("kubectl", "scale", "-n", namespace, "statefulset/phantomdb", f"--replicas={count}")
+
+
+def replicas(plane, namespace):
+    return plane.get(namespace, "statefulset", "phantomdb")["spec"]["replicas"]
+
+
+def test_the_manifests_form_a_cluster_that_grows_and_shrinks_and_grows_again(plane, tmp_path):
+    kubeconfig, certs = install(plane, "shop"), tmp_path / "certs"
+    for words in (["authority"], ["client", "scaler"]):
+        subprocess.run([BIN / "phantomdb", "cert", *words, f"--certs={certs}"], check=True)
+    secret = "kubectl", "create", "secret", "generic", "-n", "shop"
+    files = f"--from-file={certs}/ca.crt", f"--from-file={certs}/ca.key"
+    plane.run(*secret, "phantomdb-authority", *files)
+    plane.run(*secret, "phantomdb-scaler", f"--from-file={certs}/clients/scaler")
+    with closing(Kubelet(plane, "shop", tmp_path)) as node:
+        [container] = plane.get("shop", "sts", "phantomdb")["spec"]["template"]["spec"][
+            "containers"
+        ]
+        probes = [it["httpGet"]["path"] for key, it in container.items() if key.endswith("Probe")]
+        wait_until(
+            node,
+            "it is ready",
+            lambda: {status(node, it) for it in probes} == {200},
+            seconds=SCALE_S,
+        )
+        with session(node) as db:
+            db.execute("CREATE ROLE phantom_operator")
+            db.execute("CREATE ROLE scaler LOGIN IN ROLE phantom_operator")
+            db.execute("CREATE TABLE spread (k int PRIMARY KEY)")
+            db.execute("SELECT create_distributed_table('spread', 'k', shard_count => 4)")
+
+        pod = plane.get("shop", "deployment", "phantomdb-scaler")["spec"]["template"]
+        program, *words = node.command(pod, pod["spec"]["containers"][0])
+        words[words.index("--in-cluster")] = f"--kubeconfig={kubeconfig}"
+        set_policy(node, "crowd", max_nodes=4, for_s=2)
+        with (
+            Scaler([BIN / program, *words], tmp_path / "scale.log"),
+            writing(node.pg, every_s=0.2) as writer,
+        ):
+            with crowd(node, 40):
+                assert wait_rest(node, 4)["members"][-1]["name"] == "phantomdb-3"
+                plane.run("kubectl", "apply", "-n", "shop", "-k", BASE)
+                assert replicas(plane, "shop") == 4, "applying the files again keeps the size"
+            wait_rest(node, 3)
+            assert replicas(plane, "shop") == 3
+            # The pod of the same name can join only because its old volume is gone.
+            with crowd(node, 40):
+                wait_rest(node, 4)
+        assert not writer.faults(node.pg)
+
+
+def test_the_provider_repeats_safely_and_deletes_only_the_pod_that_it_names(plane):
+    kubeconfig = install(plane, "calls")
+    provider = KubernetesProvider(["phantomdb"], "calls", kubeconfig, timeout_s=30)
+    for count in (5, 5, 4):
+        provider.grow(count, MEMBERS)
+    pods = provider.nodes(MEMBERS)
+    assert pods == [f"phantomdb-{ordinal}" for ordinal in range(5)]
+    assert provider.victim(pods, MEMBERS) == "phantomdb-4"
+    assert provider.victim(pods[:4], MEMBERS) is None
+    with pytest.raises(ProviderFailed, match="no longer the last pod"):
+        provider.release("phantomdb-3", MEMBERS)
+    for _ in range(2):
+        provider.release("phantomdb-4", MEMBERS)
+    assert replicas(plane, "calls") == 4
+
+    # An operator scales between the provider's read and its patch.
+    stale, read = [provider._read("phantomdb")], provider._read
+    resize(plane, "calls", 6)
+    provider._read = lambda name: stale.pop() if stale else read(name)
+    with pytest.raises(ProviderFailed, match="no longer the last pod"):
+        provider.release("phantomdb-3", MEMBERS)
+    assert replicas(plane, "calls") == 6
+
+    with pytest.raises(ProviderFailed, match="is a member of this cluster"):
+        provider.nodes(Members("c2", {"n1": "127.0.0.1:1"}))
+    with pytest.raises(ProviderFailed, match=r"cannot read StatefulSet calls/other: .* forbidden"):
+        KubernetesProvider(["other"], "calls", kubeconfig, timeout_s=30).nodes(MEMBERS)
+
+
+def test_a_silent_server_and_a_broken_kubeconfig_are_failures_with_a_reason(plane, tmp_path):
+    config, path = json.loads(plane.kubeconfig.read_text()), tmp_path / "kubeconfig"
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        config["clusters"][0]["cluster"]["server"] = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        path.write_text(json.dumps(config))
+        with pytest.raises(ProviderFailed, match="timed out"):
+            KubernetesProvider(["phantomdb"], "any", path, timeout_s=0.5).nodes(MEMBERS)
+    path.write_text("{")
+    with pytest.raises(UsageError, match="cannot load"):
+        KubernetesProvider(["phantomdb"], "any", path, timeout_s=1)
+
+
+def test_the_overlay_has_a_founder_in_each_zone_and_the_provider_keeps_the_zones_even(plane):
+    plane.create_namespace("zones")
+    plane.run("kubectl", "apply", "-n", "zones", "-k", DEPLOY / "kubernetes" / "three-zones")
+    sets = {it["metadata"]["name"]: it["spec"] for it in plane.get("zones", "sts")["items"]}
+    assert list(sets) == ["phantomdb-a", "phantomdb-b", "phantomdb-c"]
+    services = [it["metadata"]["name"] for it in plane.get("zones", "services")["items"]]
+    for name, spec in sets.items():
+        pod = spec["template"]["spec"]
+        options = dict(word.split("=", 1) for word in pod["containers"][0]["args"])
+        assert (spec["replicas"], spec["serviceName"] in services) == (1, True)
+        assert options["--labels"] == f"zone={pod['nodeSelector']['topology.kubernetes.io/zone']}"
+        assert options["--advertise-peer"].replace("$(POD)", f"{name}-0") in options["--join"]
+
+    token = plane.run("kubectl", "create", "token", "-n", "zones", "phantomdb-scaler").strip()
+    kubeconfig = plane.write_kubeconfig("zones", token)
+    provider = KubernetesProvider(list(sets), "zones", kubeconfig, timeout_s=30)
+    members, released = Members("c1", {f"{name}-0": "127.0.0.1:1" for name in sets}), []
+    provider.grow(7, members)
+    while len(pods := provider.nodes(members)) > 3:
+        released.append(provider.victim(pods, members))
+        provider.release(released[-1], members)
+    assert released == ["phantomdb-a-2", "phantomdb-c-1", "phantomdb-b-1", "phantomdb-a-1"]
+
+
+def test_the_chart_renders_the_manifests_and_an_upgrade_keeps_the_size(plane):
+    def objects(text):
+        return {(it["kind"], it["metadata"]["name"]): plain(it) for it in yaml.safe_load_all(text)}
+
+    def plain(value):
+        if isinstance(value, list):
+            return [plain(it) for it in value]
+        if isinstance(value, dict):
+            return {k: plain(it) for k, it in value.items() if k != "app.kubernetes.io/instance"}
+        return value
+
+    plane.run("helm", "lint", "--strict", CHART)
+    for zones, folder in (("null", "base"), ("{zone-a,zone-b,zone-c}", "three-zones")):
+        values = f"--set=scaler.enabled=true,replicas=null,zones={zones}"
+        rendered = plane.run("helm", "template", "phantomdb", CHART, values)
+        built = plane.run("kubectl", "kustomize", DEPLOY / "kubernetes" / folder)
+        assert objects(rendered) == objects(built)
+    assert "at least 3" in plane.attempt("helm", "template", CHART, "--set=replicas=2").stderr
+
+    plane.create_namespace("chart")
+    release = "-n", "chart", "phantomdb", CHART, "--set=scaler.enabled=true"
+    plane.run("helm", "install", *release)
+    assert replicas(plane, "chart") == 3
+    KubernetesProvider(["phantomdb"], "chart", plane.kubeconfig, timeout_s=30).grow(5, MEMBERS)
+    plane.run("helm", "upgrade", *release, "--set=extraArgs={--memory=1GiB},storage.className=null")
+    spec = plane.get("chart", "statefulset", "phantomdb")["spec"]
+    assert spec["replicas"] == 5
+    assert spec["template"]["spec"]["containers"][0]["args"][-1] == "--memory=1GiB"
