@@ -1,9 +1,11 @@
 """Feeds and holds through failovers, moves, restarts and garbage collection."""
 
 import random
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 
 import psycopg
 import pytest
@@ -12,6 +14,7 @@ from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_un
 from kit.members import running
 from kit.rebalancing import wait_moved
 from kit.spread import distribute
+from kit.steady import settled
 
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source
@@ -37,6 +40,16 @@ def write(cluster, seed, stop):
                 db.execute(*draw.choices(list(statements), list(statements.values())))
 
 
+def release_logs(node):
+    """Write so much that the shards' early entries are released, and a move takes a snapshot."""
+    with session(node) as db:
+        settled(partial(db.execute, "CREATE TABLE IF NOT EXISTS ballast (k int, v text)"))
+        distribute(db, "ballast", "k", shards=4)
+        fill = "INSERT INTO ballast SELECT generate_series(1, 100), repeat('x', 10000)"
+        for _ in range(20):
+            settled(partial(db.execute, fill))
+
+
 def test_a_copy_equals_its_tables_after_failovers_and_moves(tmp_path):
     stop = threading.Event()
     with running_cluster(tmp_path) as cluster, ThreadPoolExecutor(2) as pool:
@@ -59,10 +72,12 @@ def test_a_copy_equals_its_tables_after_failovers_and_moves(tmp_path):
                 leader_of(cluster, ROWS_GROUP, without=[victim])
                 victim.start()
                 victim.wait_ready()
+                release_logs(victim)
                 joiner = cluster.add()
                 wait_moved(joiner, running(cluster))
-                run("node", "drain", other.name, "--address", joiner.admin, "--yes")
+                run("node", "drain", other.name, "--address", joiner.admin)
                 wait_moved(joiner, [it for it in cluster.nodes if it is not other])
+                assert re.search("snapshot_installed of group [3-6]", joiner.log.read_text())
                 other.kill()
                 joiner.watch(2)
             finally:
