@@ -8,6 +8,7 @@ __all__ = [
     "VERSION",
     "CoreError",
     "NodeCore",
+    "Payload",
     "Reactor",
     "Resp",
     "Restorer",
@@ -42,6 +43,12 @@ def check_setting(name: str, value: str) -> str:
 
 class CoreError(Exception):
     """An error from the core: `args` are (SQLSTATE, message)."""
+
+@final
+class Payload:
+    """Bytes of the core, which `Reactor.respond` takes without a copy, leaving none."""
+
+    def __bytes__(self) -> bytes: ...
 
 @final
 class Restorer:
@@ -295,7 +302,9 @@ class Reactor:
     def finish_links(self) -> None:
         """Flush and half-close all links."""
 
-    def respond(self, conn: int, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
+    def respond(
+        self, conn: int, status: int, headers: list[tuple[str, str]], body: bytes | Payload
+    ) -> None:
         """Answer an `http` event."""
 
     def describe(self, profile: bytes) -> None:

@@ -12,6 +12,7 @@ from typing import Any
 
 import cbor2
 
+from phantomdb._core import Payload as Payload  # noqa: PLC0414, TID251 - only this package may import it
 from phantomdb.base.settings import Network
 from phantomdb.core.resp.events import DECODERS, RespEvent
 from phantomdb.core.session_events import SessionEvent, decode_session_event
@@ -285,6 +286,8 @@ class Ended:
 
     token: int
     outcome: bytes
+    #: The page of a read of changes.
+    payload: Payload | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from phantomdb.core.events import (
     DialFailed,
     Ended,
     Event,
+    Payload,
     Reply,
     decode_event,
 )
@@ -134,12 +135,15 @@ class Reactor:
         return self._core
 
     async def ask(self, submit: Callable[[int], None]) -> object:
-        """Submit a command with a token and return its result, or raise its `PhantomError`."""
+        """Submit a command with a token and return its result, or raise its `PhantomError`.
+
+        A result with a `Payload` is a pair of that and the rest.
+        """
         reply = await self._replies.ask(submit)
         assert isinstance(reply, Ended), f"{reply} is not the result of a command"
         ok, value = cbor2.loads(reply.outcome)
         if ok:
-            return value
+            return value if reply.payload is None else (reply.payload, value)
         raise by_sqlstate(value[0], value[1])
 
     # Connections between nodes.
@@ -186,7 +190,11 @@ class Reactor:
     # The admin API.
 
     def respond(
-        self, connection: int, status: int, headers: Sequence[tuple[str, str]], body: bytes
+        self,
+        connection: int,
+        status: int,
+        headers: Sequence[tuple[str, str]],
+        body: bytes | Payload,
     ) -> None:
         """Answer an `HttpRequest`. The client may have disconnected already."""
         self._core.respond(connection, status, list(headers), body)

@@ -11,6 +11,7 @@ from typing import Any, Self
 
 import cbor2
 
+from phantomdb.core.events import Payload
 from phantomdb.core.reactor import Reactor
 
 #: The head of a packed version: kind, flags, keyspace, and the lengths of key and value.
@@ -42,7 +43,7 @@ class KeyRange:
 class Page:
     """Packed versions, and the keys that remain to be read, if any."""
 
-    versions: bytes
+    versions: Payload
     rest: KeyRange | None
 
 
@@ -71,18 +72,19 @@ class Changes:
             versions, following and KeyRange(keys.group, following[0], keys.end, following[1])
         )
 
-    async def text(self, database: int | None, descriptor: bytes, page: Page) -> bytes:
-        """Return a table's page as JSON. `database` is an OID, or `None` for the first."""
-        return bytes(await self._ask("text", database, descriptor, page.versions))
+    async def text(self, database: int, descriptor: bytes, page: Page) -> bytes:
+        """Return a table's page as JSON, or nothing if it is empty. `database` is an OID."""
+        versions = bytes(page.versions)
+        return versions and bytes(await self._ask("text", database, descriptor, versions))
 
     async def row_at(self, relation: int, number: int, at: int) -> bytes | None:
         """Return the system row whose key is `number`, as of a timestamp."""
-        versions, _ = await self._ask("row", relation, number, at)
-        if not versions:
+        payload, _ = await self._ask("row", relation, number, at)
+        if not (versions := bytes(payload)):
             return None
         *_, key_bytes, _ = _HEAD.unpack_from(versions)
         # A value begins with a byte of flags.
-        return bytes(versions[_HEAD.size + key_bytes + 1 :])
+        return versions[_HEAD.size + int(key_bytes) + 1 :]
 
     async def size_bytes(self, group: int, at: int) -> int:
         """Estimate a group's stored bytes. `at` is a recent timestamp."""

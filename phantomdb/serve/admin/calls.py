@@ -15,7 +15,7 @@ from phantomdb.cluster.journal import Journal
 from phantomdb.cluster.rebalancing.operations import Operations
 from phantomdb.cluster.scaling.operations import Operations as ScalingOperations
 from phantomdb.core import Node
-from phantomdb.core.events import HttpRequest
+from phantomdb.core.events import HttpRequest, Payload
 from phantomdb.core.rows import RowWrite
 from phantomdb.serve.admin.login import Caller, Power
 
@@ -59,7 +59,7 @@ class Response:
     """An HTTP response."""
 
     status: int
-    body: bytes
+    body: bytes | Payload
     content_type: str = "application/json"
     headers: tuple[tuple[str, str], ...] = ()
 

@@ -128,7 +128,7 @@ class _Reading:
                 page = await self.changes.read(
                     keys, table.after, self.upto, _PAGE_BYTES, for_text=True
                 )
-                text = page.versions and await self.changes.text(self.database, table.encoded, page)
+                text = await self.changes.text(self.database, table.encoded, page)
                 results[at] = text, page.rest
             except PhantomError as error:
                 errors.append(error)

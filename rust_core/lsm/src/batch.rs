@@ -161,17 +161,31 @@ pub fn whole_ops_bytes(packed: &[u8], enough: usize) -> Result<usize> {
     Ok(bytes)
 }
 
-/// Compresses packed operations: their length, u32, and an LZ4 block.
-pub fn compress_ops(packed: &[u8]) -> Vec<u8> {
-    lz4_flex::block::compress_prepend_size(packed)
+/// Compresses packed operations into an LZ4 block, followed by their length, u32. If a sample of
+/// them shrinks by less than an eighth, they stay as they are, followed by a length of 0.
+pub fn compress_ops(packed: Vec<u8>) -> Vec<u8> {
+    const SAMPLE_BYTES: usize = 32 << 10;
+    let sample = packed.chunks_exact(SAMPLE_BYTES).nth(packed.len() / SAMPLE_BYTES / 2);
+    let is_dense = |sample| lz4_flex::block::compress(sample).len() > SAMPLE_BYTES / 8 * 7;
+    let (length, mut bytes) = if packed.is_empty() || sample.is_some_and(is_dense) {
+        (0, packed)
+    } else {
+        (packed.len() as u32, lz4_flex::block::compress(&packed))
+    };
+    bytes.extend_from_slice(&length.to_le_bytes());
+    bytes
 }
 
 /// Reverses `compress_ops`.
 pub fn decompress_ops(compressed: &[u8]) -> Result<Vec<u8>> {
-    let parts = compressed.split_first_chunk();
-    let parts = parts.map(|(bytes, block)| (u32::from_le_bytes(*bytes) as usize, block));
-    let packed = parts.filter(|(bytes, _)| *bytes <= BATCH_BYTES_MAX).and_then(|(bytes, block)| {
-        lz4_flex::block::decompress(block, bytes).ok().filter(|packed| packed.len() == bytes)
+    let packed = compressed.split_last_chunk().and_then(|(block, length)| {
+        match u32::from_le_bytes(*length) as usize {
+            0 => Some(block.to_vec()),
+            length if length > BATCH_BYTES_MAX => None,
+            length => {
+                lz4_flex::block::decompress(block, length).ok().filter(|it| it.len() == length)
+            }
+        }
     });
     packed.ok_or_else(|| Error::InvalidArgument { what: "a batch does not decompress".into() })
 }

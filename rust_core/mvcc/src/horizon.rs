@@ -20,8 +20,8 @@
 //! A replica that was installed from a snapshot lacks what its sender had collected, so it is not
 //! read below its *floor*.
 //!
-//! Backups and change feeds read *history*, at timestamps that their clients choose. Such a read
-//! must also lie above all that was collected before the last restart.
+//! Nothing is read below what may have been collected before the last restart. Backups and change
+//! feeds read *history*, which also needs the commit timestamps of intents.
 //!
 //! The status of large transactions' writes (`intents`) is tracked here too. A read starts with the
 //! list of intents that it must skip, and collection keeps the versions beneath those.
@@ -98,7 +98,7 @@ pub struct Horizon(Mutex<State>);
 
 impl Horizon {
     /// Registers a read at `at` by a transaction with the sorted intents `own`. Returns `None` if
-    /// `at` is below the horizon or the group's floor, where versions may have been collected.
+    /// `at` is below a horizon or the group's floor, where versions may have been collected.
     pub fn read(
         self: &Arc<Self>,
         group: GroupId,
@@ -106,7 +106,7 @@ impl Horizon {
         own: &Arc<[u64]>,
     ) -> Option<Reading> {
         let mut state = self.0.lock();
-        if at < state.horizon.max(state.floor(group)) {
+        if at < state.horizon.max(state.former).max(state.floor(group)) {
             return None;
         }
         match state.place(at) {

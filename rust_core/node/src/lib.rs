@@ -38,7 +38,7 @@
 /// 65536 fragments of distributed plans
 /// 131072 descriptors of tables with key prefixes; the `phantom` functions; control messages of the cache
 /// 262144 descriptors of tables with a search mapping; control messages of search
-/// 1048576 retention holds, the read of changes, and snapshots that keep their history readable
+/// 1048576 retention holds, the read of changes, snapshots with readable history, and the placement policy
 /// 16777216 control messages that make a node apply the newest catalog
 /// 524288 columns of `vector`, and `hnsw` indexes
 /// ```

@@ -4,6 +4,7 @@
 //! A node's threads never attach to the interpreter.
 
 mod node;
+mod payload;
 mod reactor;
 mod resp;
 mod restore;
@@ -38,6 +39,7 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(shard_of_text, module)?)?;
     module.add_class::<resp::Resp>()?;
     module.add_class::<node::NodeCore>()?;
+    module.add_class::<payload::Payload>()?;
     module.add_class::<restore::Restorer>()?;
     module.add_class::<search::SearchMapping>()?;
     module.add_class::<security::Security>()?;

@@ -19,6 +19,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyTuple};
 
 use crate::node::NodeCore;
+use crate::payload::Payload;
 use crate::security::Security;
 use crate::{CoreError, raise};
 
@@ -69,6 +70,9 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
         Event::Resp(event) => crate::resp::tuple_of(py, event),
         Event::Ended(token, outcome) | Event::Results(token, outcome) => {
             ("ended", token, bytes(&outcome)).into_pyobject(py)
+        }
+        Event::Page(token, outcome, page) => {
+            ("ended", token, bytes(&outcome), Payload::new(page)).into_pyobject(py)
         }
         Event::Session(session, number, kind, body) => {
             ("session", session, number, kind, bytes(&body)).into_pyobject(py)
@@ -332,9 +336,16 @@ impl Reactor {
 
     // Commands for listeners and admin connections.
 
-    fn respond(&self, conn: u64, status: u16, headers: Vec<(String, String)>, body: &[u8]) {
-        let body = body.to_vec();
+    fn respond(
+        &self,
+        conn: u64,
+        status: u16,
+        headers: Vec<(String, String)>,
+        body: &Bound<'_, PyAny>,
+    ) -> PyResult<()> {
+        let body = Payload::take(body)?;
         self.say(Command::Respond(ConnId::of(conn), Response { status, headers, body }));
+        Ok(())
     }
 
     fn describe(&self, profile: &[u8]) -> PyResult<()> {

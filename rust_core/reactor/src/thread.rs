@@ -372,10 +372,10 @@ impl Thread {
     fn tell(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
         let mut events = self.connections.take_events();
         events.extend(slow);
-        // Events that come with every commit, Redis command or search say nothing of the status.
+        // Events that come with every commit, Redis command, search or page say nothing of the status.
         let needs_status = |event: &Event| match event {
             Event::Core(event) => !commit::is_report(event),
-            Event::Resp(_) | Event::Results(..) | Event::Search { .. } => false,
+            Event::Resp(_) | Event::Results(..) | Event::Search { .. } | Event::Page(..) => false,
             _ => true,
         };
         if self.pace.turned(now, moved, events.iter().any(needs_status)) {

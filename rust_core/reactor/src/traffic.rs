@@ -29,6 +29,8 @@ pub enum Event {
     Control(NodeId, Vec<u8>),
     /// The completion of a command with a token, such as a read, write or barrier: token and CBOR.
     Ended(u64, Vec<u8>),
+    /// The completion of a read of changes: token, CBOR, and the page.
+    Page(u64, Vec<u8>, Vec<u8>),
     /// The completion of `Command::Sql`: token and CBOR.
     Results(u64, Vec<u8>),
     /// An event of the Redis listener.

@@ -83,6 +83,8 @@ pub struct Effects {
     pub control: Vec<(NodeId, Vec<u8>)>,
     /// Results of the control plane's reads, writes, barriers and statements: token and CBOR.
     pub rows: Vec<(u64, Vec<u8>)>,
+    /// Results of its reads of changes: token, CBOR, and the page.
+    pub pages: Vec<(u64, Vec<u8>, Vec<u8>)>,
     /// Results of the calls of the control plane's sessions: token and CBOR.
     pub results: Vec<(u64, Vec<u8>)>,
     /// Events that need a decision, from sessions that have no connection.

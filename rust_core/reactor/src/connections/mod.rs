@@ -476,6 +476,7 @@ impl Connections {
         let asked = effects.asked.into_iter();
         events.extend(asked.map(|(id, it)| Event::Session(id, it.id, it.kind, it.body)));
         events.extend(effects.rows.into_iter().map(|(token, end)| Event::Ended(token, end)));
+        events.extend(effects.pages.into_iter().map(|it| Event::Page(it.0, it.1, it.2)));
         events.extend(effects.results.into_iter().map(|(token, it)| Event::Results(token, it)));
         for (peer, stream) in effects.out {
             if let Some(id) = self.links.conn(peer, stream)

@@ -3,7 +3,7 @@
 //! ```text
 //! command                                                result
 //!   now                                                  [timestamp, wall clock in microseconds]
-//!   read, group, read (see `gateway/wire/shards.rs`)     [versions, [next key, resume] | null]
+//!   read, group, read (see `gateway/wire/shards.rs`)     [next key, resume] | null, beside the page
 //!   row, relation, number, timestamp                     the same, for the system row with that key
 //!   size, group, timestamp                               an estimate of its stored bytes
 //!   split, group, timestamp, pieces                      keys that split it evenly
@@ -30,7 +30,7 @@ use crate::runtime::Pool;
 use crate::span::Request;
 
 impl NodeCore {
-    /// Runs one of the commands; the result arrives in `Effects::rows`.
+    /// Runs one of the commands; the result arrives in `Effects::rows` or `Effects::pages`.
     pub fn command_changes(&mut self, token: u64, command: &[u8]) {
         let error = if self.replication.named_by_all() & CHANGES == 0 {
             let message = "backups and change feeds need a newer release on some member";

@@ -272,7 +272,8 @@ impl NodeCore {
                 control::encode_ok(|out| wire::write_waits(&waits, out))
             }
             News::Shard(ShardReply::Changes(page)) => {
-                control::encode_ok(|out| wire::write_changes(&page, out))
+                let rest = control::encode_ok(|out| wire::write_rest(&page, out));
+                return self.pending.pages.push((token, rest, page.ops));
             }
             News::Shard(ShardReply::Size(bytes)) => {
                 control::encode_ok(|out| out.u64(bytes).map(drop))

@@ -73,7 +73,7 @@ use work::{read_left, read_work, write_left, write_work};
 
 pub use work::encode_values;
 
-pub(crate) use shards::{read_changes, write_changes, write_waits};
+pub(crate) use shards::{read_changes, write_rest, write_waits};
 
 /// Encodes a message for a leader. A bound query's plan is included if `has_tree`.
 pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {

@@ -157,9 +157,8 @@ pub fn read_changes(input: &mut Decoder<'_>) -> Read<ShardWork> {
     Ok(ShardWork::Changes(Box::new(read), input.bool()?))
 }
 
-/// Writes a page of changes; the control plane reads the same form.
-pub fn write_changes(page: &ChangePage, out: &mut Out<'_>) -> Written {
-    out.array(2)?.bytes(&page.ops)?;
+/// Writes where the page after this one begins; the control plane reads the same form.
+pub fn write_rest(page: &ChangePage, out: &mut Out<'_>) -> Written {
     match &page.next {
         Some((key, resume)) => out.array(2)?.bytes(key)?.u64(resume.0).map(drop),
         None => out.null().map(drop),
@@ -199,7 +198,9 @@ pub fn write_reply(reply: &ShardReply, out: &mut Out<'_>) -> Written {
             })?;
             out.bool(page.has_more)?.encode(&page.hidden).map(drop)
         }
-        ShardReply::Changes(page) => write_changes(page, out.array(2)?.u8(7)?),
+        ShardReply::Changes(page) => {
+            write_rest(page, out.array(2)?.u8(7)?.array(2)?.bytes(&page.ops)?)
+        }
         ShardReply::Size(bytes) => out.array(2)?.u8(5)?.u64(*bytes).map(drop),
         ShardReply::Split(keys) => {
             write_list(keys, out.array(2)?.u8(6)?, |key, out| out.bytes(key).map(drop))

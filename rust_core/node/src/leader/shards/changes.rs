@@ -67,7 +67,7 @@ impl OpenChanges {
         let page = self.scan.run();
         let ChangePage { ops, next } =
             page.map_err(|it| Error::new(it.sqlstate(), it.to_string()))?;
-        let ops = if self.is_compressed && !ops.is_empty() { compress_ops(&ops) } else { ops };
+        let ops = if self.is_compressed && !ops.is_empty() { compress_ops(ops) } else { ops };
         Ok(ShardReply::Changes(Box::new(ChangePage { ops, next })))
     }
 }
