@@ -5,7 +5,9 @@ import importlib
 import click
 
 #: Each command's module, which is imported only when the command runs.
-_COMMANDS = {name: name for name in ("start", "status", "demo", "cert", "saga", "scale")} | {
+_COMMANDS = {
+    name: name for name in ("start", "status", "demo", "cert", "saga", "scale", "region")
+} | {
     name: f"operate.{name}"
     for name in ("stop", "ha", "node", "shard", "rebalance", "proxy", "decision", "token", "audit")
 }
@@ -50,6 +52,7 @@ phantomdb restore DIR --data NEW    make a node from a backup
 phantomdb feed TABLE                print the changes of tables as JSON lines
 phantomdb hold list                 show what keeps old row versions
 phantomdb scale plan                show the wanted size; also set policies, or run them
+phantomdb region status             show regions; also set rules, or link two clusters
 phantomdb stop --address H:P        drain and stop a node
 phantomdb decision list             show cluster events and their causes
 phantomdb token create ROLE         create a token for the admin API

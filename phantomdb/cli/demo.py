@@ -27,12 +27,12 @@ FAILED, REFUSED, INTERRUPTED = 1, 3, 130
 )
 @click.option(
     "--load",
-    type=click.Choice(["flights", "bank", "orders", "wave"]),
+    type=click.Choice(["flights", "bank", "orders", "wave", "regions"]),
     default="flights",
     show_default=True,
     help=(
-        "Workload: New York's flights of 2013 (367,687 rows), bank transfers, order sagas, or a "
-        "wave of load."
+        "Workload: New York's flights of 2013 (367,687 rows), bank transfers, order sagas, a "
+        "wave of load, or two linked clusters."
     ),
 )
 @click.option(
@@ -81,7 +81,8 @@ def demo(
     stopped, behind HAProxy if that is installed.
 
     The workload orders always kills a saga worker and, with three nodes, the leader. With wave, a
-    scaling policy grows the cluster to five nodes and shrinks it again.
+    scaling policy grows the cluster to five nodes and shrinks it again. With regions, two clusters
+    are cut apart and written, and must converge.
 
     Exit codes: 0 all checks passed, 1 a check failed, 2 usage, 3 refused, 130 interrupted.
     """

@@ -279,7 +279,7 @@ def _join_entry(text: str) -> Address | Source:
     default=None,
     callback=_labels,
     metavar="NAME=VALUE,...",
-    help="Labels for the list of nodes, such as zone=a.  [default: keep the recorded ones]",
+    help="Labels for placement, such as region=eu,zone=a.  [default: keep the recorded ones]",
 )
 @click.option(
     "--network",

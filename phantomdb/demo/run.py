@@ -12,7 +12,7 @@ import psycopg
 from phantomdb.base.errors import InUse, PhantomError
 from phantomdb.base.world import Clock, Random
 from phantomdb.client.processes import Cluster
-from phantomdb.demo import bank, cache, flights, search, shards, trouble, vectors, wave
+from phantomdb.demo import bank, cache, flights, regions, search, shards, trouble, vectors, wave
 from phantomdb.demo.check import Check, Checks
 from phantomdb.demo.load import Loader, compare_counts
 from phantomdb.demo.oracle import Oracle, differences
@@ -105,6 +105,9 @@ class Demo:
             return
         if plan.load == "wave":
             wave.run(cluster, checks, self._clock, self._random)
+            return
+        if plan.load == "regions":
+            regions.run(cluster, checks, self._clock, self._random)
             return
         if folder is None:
             bank.run(cluster, checks, self._clock, self._random, fails=plan.has_trouble)

@@ -9,7 +9,7 @@ from dataclasses import replace
 from phantomdb.base.errors import Refused
 from phantomdb.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.sharding.planner import Kind, Move, Rules, apply, awaited_hosts, plan
-from phantomdb.sharding.policy import DEFAULT_POLICY, Policy
+from phantomdb.sharding.policy import DEFAULT_POLICY, Policy, Survive
 
 _START_THEM = "Start the unreachable nodes, or remove them first."
 
@@ -22,9 +22,14 @@ def check_drain(
     node: int, hosts: Hosts, placements: Sequence[Placement], policy: Policy = DEFAULT_POLICY
 ) -> list[str]:
     """Raise `CannotLeave` unless all copies can leave a node now. Returns warnings."""
-    name, before_drain = hosts[node].name, hosts
+    name = hosts[node].name
+    # Nodes without labels hold no copies under a policy, so they neither help nor excuse.
+    located = {
+        n: it for n, it in hosts.items() if policy.survive is Survive.NODE or policy.domain(it)
+    }
     hosts = {**hosts, node: replace(hosts[node], condition=Condition.DRAINING)}
-    if (obstacles := policy.obstacles(hosts)) and not policy.obstacles(before_drain):
+    obstacles = policy.obstacles({n: hosts[n] for n in located})
+    if obstacles and not policy.obstacles(located):
         hint = "Add a node first, or change the rules with `phantomdb region survive` or `prefer`."
         raise CannotLeave(f"{name} cannot leave: without it, {obstacles[0]}", hint=hint)
     moves: dict[int, list[Move]] = {}

@@ -6,9 +6,10 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from kit import regions
 from kit.availability import command
 from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import WAIT_S, running_cluster, session, wait_caught_up
+from kit.cluster import ROWS_GROUP, WAIT_S, leader_of, running_cluster, session, wait_caught_up
 from kit.members import running, wait_members, wait_state, wait_voters
 from kit.plans import (
     DISTRIBUTE_TENANTS,
@@ -68,6 +69,49 @@ class TestDistributedComprehensive:
             # The two nodes that joined have everything between them.
             first.kill()
             audit(running(cluster), books)
+
+    def test_network_partition_handling(self, tmp_path):
+        books, query = Books(), "SELECT * FROM notes ORDER BY k"
+        with (
+            regions.cluster_over(tmp_path, ("eu", "us", "ap")) as cluster,
+            running_cluster(tmp_path / "other", nodes=1) as other,
+        ):
+            eu, us, ap = cluster.nodes
+            here, there, far = cluster.places.values()
+            open_bank(cluster, shards=3)
+            run(eu, "region", "survive", "region")
+            run(eu, "region", "prefer", "eu")
+            regions.wait_leaders_in(cluster, "eu", us)
+            assert regions.replica_regions(cluster) == {("ap", "eu", "us")}
+            pair = us, other.nodes[0]
+            regions.run_sql(pair, "CREATE TABLE notes (k int PRIMARY KEY, v text)")
+            with regions.linked("notes", pair, "notes", tmp_path, has_cables=True) as link:
+                link.start()
+                regions.run_sql([us], "INSERT INTO notes VALUES (1, 'old')")
+                assert regions.wait_equal(link, pair, query) == [(1, "old")]
+                with Tellers(cluster, books):
+                    # A partial link: ap reaches only us, and must not depose the leaders in eu.
+                    with here.cut_from([far]):
+                        wait_state([ap], eu, "unreachable")
+                        books.wait_for(5, through=[eu, us])
+                        assert leader_of(cluster, ROWS_GROUP) is eu
+
+                    # The leaders' region is cut off, and so is the other cluster.
+                    link.cut(pair[1])
+                    with here.cut_from([there, far]):
+                        assert leader_of(cluster, ROWS_GROUP, without=[eu]) in (us, ap)
+                        books.wait_for(5, through=[us, ap])
+                        regions.rows(us, "UPDATE notes SET v = 'earlier' RETURNING k")
+                        with session(eu) as db:
+                            assert result(db, "INSERT INTO notes VALUES (2, 'lost')") == "25006"
+                        regions.run_sql(pair[1:], "UPDATE notes SET v = 'later'")
+                    link.mend(pair[1])
+                    books.wait_for(5, through=cluster.nodes)
+                assert regions.wait_equal(link, pair, query) == [(1, "later")]
+            conflict = run(eu, "region", "conflicts")
+            assert (conflict["local"]["v"], conflict["remote"]["v"]) == ("earlier", "later")
+            regions.wait_leaders_in(cluster, "eu", us)
+            audit(cluster.nodes, books)
 
     def test_distributed_transaction_with_failures(self, tmp_path):
         books = Books()

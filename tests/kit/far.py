@@ -67,7 +67,10 @@ class FarPlace:
 class Switch:
     """Carries frames between devices; the first is this process's own."""
 
-    def __init__(self, devices: Sequence[int], between: Between, seed: int) -> None:
+    def __init__(
+        self, devices: Sequence[int], between: Between, seed: int, regions: Sequence[object]
+    ) -> None:
+        self._regions = [None, *regions]
         self._devices = list(devices)
         self._between = between
         self._random = random.Random(seed)
@@ -101,7 +104,8 @@ class Switch:
                 self._send(source, device, frame)
 
     def _send(self, source: int, target: int, frame: bytes) -> None:
-        between = self._between if source and target else Between(0.0)
+        is_far = source and target and self._regions[source] != self._regions[target]
+        between = self._between if is_far else Between(0.0)
         if self._random.random() < between.loss:
             return
         drawn_s = self._random.uniform(-between.spread_s, between.spread_s)
@@ -128,8 +132,10 @@ def _device(name: str) -> int:
 
 
 @contextmanager
-def far_places(between: Between, count: int, *, seed: int = 1) -> Iterator[list[FarPlace]]:
-    """Make so many places, with this between any two of them."""
+def far_places(
+    between: Between, count: int, *, seed: int = 1, regions: Sequence[str] = ()
+) -> Iterator[list[FarPlace]]:
+    """Make so many places, with this between any two that are not in the same region."""
     mark = os.getpid() % 10_000
     network = f"10.{64 + mark % 64}.{mark // 64}"
     with ExitStack() as stack:
@@ -150,7 +156,7 @@ def far_places(between: Between, count: int, *, seed: int = 1) -> Iterator[list[
             _ip("-n", name, "link", "set", "lo", "up")
             _ip("-n", name, "link", "set", name, "up")
             places.append(place)
-        switch = Switch(devices, between, seed)
+        switch = Switch(devices, between, seed, regions or range(count))
         carrying = threading.Thread(target=switch.run)
         carrying.start()
         stack.callback(carrying.join)

@@ -38,6 +38,7 @@ ALLOWED = {
     "backup": "is a program outside of nodes",
     "feed": "is a library for programs outside of nodes",
     "sagas": "is a library for programs outside of nodes",
+    "regions": "links two clusters from outside of their nodes",
     "demo": "is a program, not a node",
     "cli": "is a program, not a node",
 }

@@ -124,7 +124,7 @@ def test_a_policy_names_what_the_nodes_lack(nodes, policy, words):
 
 
 def test_a_drain_may_not_break_the_policy():
-    hosts = located("p p q q r")
+    hosts = located("p p q q r -")
     placements = planned(hosts, on_founders(), REGION)
     with pytest.raises(CannotLeave, match="3 regions, not 2"):
         check_drain(5, hosts, placements, REGION)

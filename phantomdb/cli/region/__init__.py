@@ -1,0 +1,103 @@
+"""`phantomdb region`: placement over regions and zones, and links between two clusters."""
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import click
+
+from phantomdb.base.errors import Refused
+from phantomdb.cli.operate.rebalance import NO_WAIT, admins_of, follow
+from phantomdb.cli.operate.remote import Remote, remote
+from phantomdb.cli.region import links
+
+Json = Mapping[str, Any]
+_ROUTE = "/v1/regions"
+
+
+@click.group(epilog="Example: phantomdb region status")
+def region() -> None:
+    """Spread one cluster over regions and zones, or link two clusters.
+
+    Nodes get their location from `phantomdb start --labels region=eu,zone=a`. Showing the status
+    needs phantom_monitor, and everything else phantom_admin.
+    """
+
+
+@region.command(epilog="Example: phantomdb region status")
+@remote
+def status(api: Remote) -> None:
+    """Show the regions, the placement rules, and each link's state and lag."""
+    _show(api, json.loads(api.admin.ask("GET", _ROUTE)))
+
+
+@region.command(epilog="Example: phantomdb region survive region")
+@click.argument("failure", type=click.Choice(["node", "zone", "region"]))
+@remote
+@NO_WAIT
+def survive(api: Remote, failure: str, *, no_wait: bool) -> None:
+    """Place all copies so that the cluster survives the loss of a zone or region.
+
+    It takes three zones or regions. The default is node, which only spreads copies where it can.
+    Interrupting the command does not stop the moves.
+    """
+    _change(api, {"survive": failure}, waits=not no_wait)
+
+
+@region.command(epilog="Example: phantomdb region prefer eu")
+@click.argument("name", metavar="[REGION]", required=False)
+@remote
+@click.option("--none", "clears", is_flag=True, help="Prefer no region.")
+@NO_WAIT
+def prefer(api: Remote, name: str | None, *, clears: bool, no_wait: bool) -> None:
+    """Keep the primary and the leaders of all shards in a region, while it is up."""
+    if bool(name) == clears:
+        raise click.UsageError("give either a region or --none")
+    _change(api, {"prefer": name}, waits=not no_wait)
+
+
+def _change(api: Remote, rules: Json, *, waits: bool) -> None:
+    admins = admins_of(api)
+    told = json.loads(api.admin.ask("PATCH", _ROUTE, rules))
+    if waits:
+        follow(api, admins, lambda it: it["state"] == "idle")
+        told = json.loads(api.admin.ask("GET", _ROUTE))
+    _show(api, told)
+    if waits and told["misplaced"]:
+        message = f"the rules are set, but {told['misplaced']} groups do not meet them yet"
+        hint = "They move once the missing nodes are up. See `phantomdb rebalance status`."
+        raise Refused(message, hint=hint)
+
+
+def _show(api: Remote, told: Json) -> None:
+    if api.as_json:
+        api.show((), [told])
+        return
+    say = api.output.say
+    regions = [
+        it | {"region": it["name"], "zones": " ".join(it["zones"]), "nodes": " ".join(it["nodes"])}
+        for it in told["regions"]
+    ]
+    api.show(("region", "zones", "nodes", "up", "copies", "leaders"), regions)
+    say("")
+    say(f"Rules: survive {told['survive']}, prefer {told['prefer'] or 'no region'}")
+    for reason in told["unmet"]:
+        say(f"The nodes cannot meet them: {reason}.")
+    if told["misplaced"]:
+        say(f"{told['misplaced']} groups do not meet them yet.")
+    if told["links"]:
+        say("")
+        columns = ("link", "database", "other", "tables", "state", "lag", "rows", "conflicts")
+        api.show(columns, [_link_row(it) for it in told["links"]])
+    for link in told["links"]:
+        if link["reason"]:
+            say(f"{link['name']} is {link['state']}: {link['reason']}")
+
+
+def _link_row(link: Json) -> Json:
+    lag = None if link["lag_s"] is None else f"{link['lag_s']:.1f} s"
+    return {**link, "link": link["name"], "tables": " ".join(link["tables"]), "lag": lag}
+
+
+for _command in (links.link, links.unlink, links.conflicts):
+    region.add_command(_command)

@@ -1,0 +1,23 @@
+"""Links two clusters that are both written, and makes their tables converge.
+
+The link is a program outside the nodes. It reads both change feeds, and writes by SQL. Its position
+is in the clusters, so it may be killed at any time.
+
+```text
+link        the loop of rounds, and what it does about errors
+setup       creates, resumes and removes a link
+apply       applies one round's changes to one cluster, in one transaction
+resolution  decides what happens to one row; pure
+resolver    loads and calls the user's function that merges rows
+tables      inspects tables, and refuses those that cannot converge
+site        one cluster: its feed, its SQL session and its spool
+spool       the changes that the other cluster has not received yet
+store       the tables in `phantom_region`
+session     an SQL session that survives the loss of its node
+reports     sends the link's state and lag to both clusters
+```
+"""
+
+from phantomdb.regions.resolution import Conflict
+
+__all__ = ["Conflict"]

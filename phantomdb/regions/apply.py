@@ -1,0 +1,214 @@
+"""Applies one round of the other cluster's changes to a cluster, in one transaction.
+
+Each batch of rows is locked first. Only then is the cluster's own feed read up to the present, so
+the link knows every local write that it might overwrite. An absent row cannot be locked: if it is
+inserted meanwhile, the link's insert fails, and the round runs again.
+"""
+
+import json
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+
+from phantomdb.base.errors import Conflict
+from phantomdb.regions import resolution, store
+from phantomdb.regions.resolution import Action, Change, Encoded, Resolver, Turn
+from phantomdb.regions.resolver import ResolverFailed, merge
+from phantomdb.regions.session import Session, SqlError
+from phantomdb.regions.site import Site
+from phantomdb.regions.store import Applied, ConflictRecord, Position
+from phantomdb.regions.tables import Table, quoted
+
+#: A batch ends at this many rows or characters.
+BATCH_ROWS = 2_000
+BATCH_CHARACTERS = 2 << 20
+#: The classes of errors with which a cluster rejects a row: bad data, constraints, and limits.
+_REJECTIONS = ("22", "23", "54")
+_KEPT = {Action.KEEP_REMOTE: "remote", Action.KEEP_LOCAL: "local"}
+
+
+@dataclass(slots=True)
+class _Row:
+    """A remote change, the local row that it meets, and what becomes of that row."""
+
+    remote: Change
+    current: Encoded | None
+    pending: Change | None
+    action: Action
+    result: Encoded | None = None
+    error: str | None = None
+
+    @property
+    def local(self) -> Encoded | None:
+        return self.current if self.pending is None else self.pending.after
+
+
+@dataclass(slots=True)
+class Applier:
+    """Applies a round to `site`. `position` is the row of `links` to commit with it."""
+
+    site: Site
+    source: Site
+    position: Position
+    is_first: bool
+    resolver: Resolver | None
+    #: Called with the number of changes done so far.
+    on_progress: Callable[[int], None]
+    #: Why the resolver has failed, for each conflict that the later write won instead.
+    failures: list[str] = field(default_factory=list)
+
+    def run(self) -> Position:
+        """Commit the round, and return the new position. Raises `PhantomError`."""
+        sql, done = self.site.sql, 0
+        with sql.transaction():
+            store.advance(sql, self.position)
+            for part, (table, changes) in enumerate(self._batches()):
+                self._apply(table, changes, part)
+                done += len(changes)
+                self.on_progress(done)
+            if done:
+                store.store_counts(sql, self.position)
+        return self.position
+
+    @property
+    def _turn(self) -> Turn:
+        return Turn(self.position.local_ts, self.is_first, self.position.merges)
+
+    def _batches(self) -> Iterator[tuple[Table, list[Change]]]:
+        batch: list[Change] = []
+        previous, size = "", 0
+        for name, change in self.source.spool.net_changes(self.position.remote_ts):
+            if batch and (name != previous or len(batch) == BATCH_ROWS or size > BATCH_CHARACTERS):
+                yield self.site.tables[previous], batch
+                batch, size = [], 0
+            batch.append(change)
+            previous = name
+            size += 2 * len(change.key) + len(change.before or "") + len(change.after or "")
+        if batch:
+            yield self.site.tables[previous], batch
+
+    def _apply(self, table: Table, changes: list[Change], part: int) -> None:
+        site, name, turn = self.site, self.position.name, self._turn
+        if self.position.round == 1:
+            changes = [it for it in changes if not self._was_equal(table, it)]
+        current = _lock(site.sql, table, [it.key for it in changes])
+        # A long run of new rows cannot overwrite anything, and need not read the feed each time.
+        if current or part == 0 or any(it.before for it in changes):
+            site.read(name)
+        rows = []
+        for change in changes:
+            found, pending = current.get(change.key), site.spool.last(table.name, change.key)
+            action = resolution.decide(change, found, pending, turn)
+            rows.append(_Row(change, found, pending, action, change.after))
+        echoes = [it for it in rows if it.action in (Action.APPLY, Action.KEEP_REMOTE)]
+        merges = [it for it in rows if it.action is Action.MERGE]
+        _write(site.sql, table, echoes)
+        self._merge(table, merges)
+        deletions = [it.remote.key for it in merges if it.current is None and it.result is None]
+        if echoes or deletions:
+            applied = Applied(table.name, turn.upto, [it.remote.key for it in echoes], deletions)
+            store.record_applied(site.sql, name, part, applied)
+        conflicts = [it for it in rows if it.action not in (Action.NONE, Action.APPLY)]
+        if conflicts:
+            store.record_conflicts(site.sql, name, [_record(table, it) for it in conflicts])
+        self.position = replace(
+            self.position,
+            row_count=self.position.row_count + len(echoes) + len(merges),
+            conflict_count=self.position.conflict_count + len(conflicts),
+        )
+
+    def _was_equal(self, table: Table, change: Change) -> bool:
+        """Whether both clusters had the same row when the link began. That is no conflict."""
+        local = self.site.spool.last(table.name, change.key, self.position.local_ts)
+        return local is not None and local.after == change.after
+
+    def _merge(self, table: Table, rows: Sequence[_Row]) -> None:
+        """Write the resolver's rows. If it fails or its row is rejected, the later write wins."""
+        for row in rows:
+            if row.local != row.current:
+                raise Conflict(f"a row of {table.name} was inserted while it was being merged")
+            assert self.resolver is not None, "only a round with a resolver merges"
+            try:
+                versions = [row.remote.before, *self._in_order(row)]
+                row.result = merge(self.resolver, table, row.remote.key, versions)
+            except ResolverFailed as error:
+                self._fall_back(row, str(error))
+        if rows and self._rejection(table, rows):
+            for row in rows:
+                if reason := self._rejection(table, [row]):
+                    self._fall_back(row, reason)
+                    _write(self.site.sql, table, [row])
+
+    def _in_order(self, row: _Row) -> tuple[Encoded | None, Encoded | None]:
+        if resolution.is_remote_later(row.remote, row.pending, self._turn):
+            return row.local, row.remote.after
+        return row.remote.after, row.local
+
+    def _fall_back(self, row: _Row, reason: str) -> None:
+        row.result, row.error = self._in_order(row)[1], reason
+        self.failures.append(reason)
+
+    def _rejection(self, table: Table, rows: Sequence[_Row]) -> str | None:
+        """Write the rows, or else none of them. Returns the reason for that."""
+        try:
+            with self.site.sql.transaction():
+                _write(self.site.sql, table, rows)
+        except SqlError as error:
+            if error.is_transient or not error.sqlstate.startswith(_REJECTIONS):
+                raise
+            return error.message
+        return None
+
+
+def _matching(table: Table, keys: Sequence[Encoded]) -> tuple[str, list[list[str]]]:
+    """Return a condition for the rows with these keys, and its parameters."""
+    types = {it.name: it.type for it in table.columns}
+    columns = [list(it) for it in zip(*map(json.loads, keys), strict=True)]
+    if len(table.key) == 1:
+        return f"{quoted(table.key)} = ANY($1::text[]::{types[table.key[0]]}[])", columns
+    places = range(1, len(table.key) + 1)
+    arrays = ", ".join(f"${at}::text[]" for at in places)
+    casts = ", ".join(f"k{at}::{types[name]}" for at, name in zip(places, table.key, strict=True))
+    aliases = ", ".join(f"k{at}" for at in places)
+    return f"({quoted(table.key)}) IN (SELECT {casts} FROM unnest({arrays}) k({aliases}))", columns
+
+
+def _lock(sql: Session, table: Table, keys: Sequence[Encoded]) -> dict[Encoded, Encoded]:
+    """Lock the rows that exist, and return them by key."""
+    if not keys:
+        return {}
+    condition, parameters = _matching(table, keys)
+    query = f"SELECT {quoted(table.names)} FROM {table.name} WHERE {condition} FOR UPDATE"
+    places = [table.names.index(name) for name in table.key]
+    rows = sql.texts(query, *parameters)
+    return {json.dumps([row[at] for at in places]): json.dumps(row) for row in rows}
+
+
+def _write(sql: Session, table: Table, rows: Sequence[_Row]) -> None:
+    """Replace the rows with their results. Unlike UPDATE, COPY can set an identity column."""
+    _delete(sql, table, [it.remote.key for it in rows if it.current is not None])
+    # A row that stays absent is inserted and deleted, which locks its key.
+    absent = [it.remote for it in rows if it.current is None and it.result is None]
+    inserted = [*(it.result for it in rows), *(it.after for it in absent)]
+    if any(inserted):
+        sql.copy(f"{table.name} ({quoted(table.names)})", (json.loads(it) for it in inserted if it))
+    _delete(sql, table, [it.key for it in absent])
+
+
+def _delete(sql: Session, table: Table, keys: Sequence[Encoded]) -> None:
+    if keys:
+        condition, parameters = _matching(table, keys)
+        sql.run(f"DELETE FROM {table.name} WHERE {condition}", *parameters)
+
+
+def _record(table: Table, row: _Row) -> ConflictRecord:
+    return ConflictRecord(
+        table.name,
+        table.decode_key(row.remote.key),
+        _KEPT.get(row.action, "merged"),
+        table.decode(row.local),
+        table.decode(row.remote.after),
+        table.decode(row.result) if row.action is Action.MERGE else None,
+        row.pending.ts if row.pending else None,
+        row.remote.ts,
+        row.error,
+    )

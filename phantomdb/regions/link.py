@@ -1,0 +1,283 @@
+"""Runs a link: round after round, each of which exchanges a window of both clusters' commits.
+
+A round commits in the first cluster and then in the second, and both store its windows. If the link
+dies in between, the next process finishes the round with the same windows. After any error the link
+reads its position again, so it never needs to know whether a commit has succeeded.
+"""
+
+import secrets
+import sqlite3
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from phantomdb.base.errors import (
+    Conflict,
+    NoLeader,
+    PhantomError,
+    Refused,
+    UnknownOutcome,
+    UsageError,
+)
+from phantomdb.client.view import Unreachable
+from phantomdb.feed import timestamp_ms
+from phantomdb.regions import reports, setup, store
+from phantomdb.regions.apply import Applier
+from phantomdb.regions.reports import Reporter
+from phantomdb.regions.resolution import Resolver
+from phantomdb.regions.session import SqlError
+from phantomdb.regions.site import RECOPY, Altered, NeedsCopy, Site
+from phantomdb.regions.store import Position
+from phantomdb.regions.tables import TABLES_MAX
+
+#: The least time between the starts of two rounds.
+ROUND_S = 0.25
+#: A backlog is cut into rounds of about this many changes of each cluster, between transactions.
+ROUND_CHANGES = 10_000
+#: Clocks that are this close share one end for both windows, so timestamps alone decide conflicts.
+#: Otherwise each window ends at its own clock, and no write waits for the slower one.
+SKEW_MS = 500
+#: The interval of checking the tables, and of advancing the retention holds.
+UPKEEP_S = 10.0
+#: A failure is reported once it has lasted this long. Until then, rounds are retried at once.
+QUIET_S = 2.0
+#: The interval of retries after that, and of reports on the progress of a copy.
+RETRY_S = 1.0
+#: How long a start waits for a leader, or for the locks of a process that was cut off.
+START_S = 45.0
+
+
+class Superseded(Refused):
+    """Another process runs the link now."""
+
+
+class Removed(Refused):
+    """The link was removed while it ran."""
+
+
+class Link:
+    """One process of a link. `announce` gets each new state with a sentence about it."""
+
+    def __init__(
+        self,
+        name: str,
+        sites: Sequence[Site],
+        tables: Sequence[str],
+        resolver: Resolver | None,
+        announce: Callable[[str, str], None],
+    ) -> None:
+        if len(tables) > TABLES_MAX:
+            raise UsageError(f"a link has at most {TABLES_MAX} tables")
+        self._name = name
+        self._sites = list(sites)
+        self._tables = list(tables)
+        self._resolver = resolver
+        self._announce = announce
+        self._runner = secrets.token_hex(8)
+        self._reporters: list[Reporter] = []
+        #: The rows of `links` in both clusters; empty if they must be read again.
+        self._positions: list[Position] = []
+        self._state = ("", "")
+        self._upkeep_at = self._progress_at = 0.0
+
+    def run(self, *, recopies: bool = False) -> None:
+        """Run until interrupted. Raises `PhantomError` if the link cannot start or go on."""
+        try:
+            self._start(recopies=recopies)
+            self._report_while(self._keep_running)
+        finally:
+            for site in self._sites:
+                site.close()
+
+    def _start(self, *, recopies: bool) -> None:
+        self._sites = setup.in_order(self._sites)
+        deadline = time.monotonic() + START_S
+        while True:
+            try:
+                self._tables = setup.inspect(self._sites, self._tables)
+                setup.begin(self._name, self._sites, self._runner, recopies=recopies)
+            except PhantomError as error:
+                # A failed connection may be a wrong address or password.
+                is_worth_waiting = _is_transient(error) and not error.sqlstate.startswith("08")
+                if not is_worth_waiting or time.monotonic() > deadline:
+                    raise
+                time.sleep(ROUND_S)
+            else:
+                return
+
+    def _report_while(self, act: Callable[[], None]) -> None:
+        first, second = self._sites
+        self._reporters = [Reporter(self._name, first, second), Reporter(self._name, second, first)]
+        for reporter in self._reporters:
+            reporter.start()
+        ending: BaseException | None = None
+        try:
+            act()
+        except BaseException as error:
+            ending = error
+            raise
+        finally:
+            for site, reporter in zip(self._sites, self._reporters, strict=True):
+                reporter.stop()
+                reporter.state, reporter.reason = "stopped", ""
+                if isinstance(ending, NeedsCopy):
+                    reporter.state, reporter.reason = "paused", f"{ending.message}. {ending.hint}"
+                if isinstance(ending, Removed):
+                    with suppress(PhantomError):
+                        reports.forget(site, self._name)
+                elif not isinstance(ending, Superseded):
+                    reporter.send()
+
+    def _keep_running(self) -> None:
+        failing_since: float | None = None
+        while True:
+            began = time.monotonic()
+            try:
+                is_behind = self._round()
+            except (NeedsCopy, Superseded, Removed):
+                raise
+            except (PhantomError, sqlite3.Error) as error:
+                self._positions, failing_since = [], failing_since or began
+                is_lasting = time.monotonic() - failing_since > QUIET_S
+                self._on_failure(error, is_lasting=is_lasting)
+            else:
+                failing_since = None
+                time.sleep(0 if is_behind else max(0, began + ROUND_S - time.monotonic()))
+
+    def _on_failure(self, error: Exception, *, is_lasting: bool) -> None:
+        if not isinstance(error, PhantomError):
+            for site in self._sites:
+                site.forget()
+            error = Refused(f"the link's temporary file has failed: {error}", hint="See TMPDIR.")
+        if not _is_transient(error):
+            self._set_state("paused", f"{error.message}. {error.hint}".strip())
+        elif is_lasting:
+            self._set_state("waiting", error.message)
+        if not _is_conflict(error) or is_lasting:
+            self._upkeep_at = 0.0  # The tables may have changed.
+            time.sleep(RETRY_S if is_lasting else ROUND_S)
+
+    def _set_state(self, state: str, detail: str) -> None:
+        for reporter in self._reporters:
+            reporter.state, reporter.reason = state, "" if state == "running" else detail
+        if (state, detail) != self._state:
+            self._state = state, detail
+            self._announce(state, detail)
+
+    def _round(self) -> bool:
+        """Run a round. Returns whether changes are left that it could not take."""
+        if not self._positions:
+            self._load()
+        has_upkeep = time.monotonic() >= self._upkeep_at
+        if has_upkeep:
+            setup.inspect(self._sites, self._tables)
+        self._fill_spools()
+        began, nows = time.monotonic(), [site.feed.now() for site in self._sites]
+        for site, now in zip(self._sites, nows, strict=True):
+            site.read(self._name, now)
+        uptos, is_behind = self._windows(nows)
+        has_changes = any(it.spool.count(upto) for it, upto in zip(self._sites, uptos, strict=True))
+        first, second = self._positions
+        if has_changes or has_upkeep or first.round > second.round or not second.round:
+            self._exchange(uptos)
+        for site, now, reporter in zip(self._sites, nows, self._reporters[::-1], strict=True):
+            oldest = min(site.spool.timestamp_at(0), now)
+            reporter.current_at = began - (timestamp_ms(now) - timestamp_ms(oldest)) / 1_000
+        if has_upkeep:
+            for site, cursor in zip(self._sites, self._cursors(), strict=True):
+                site.hold(self._name, cursor)
+                store.clear_applied(site.sql, self._name)
+            self._upkeep_at = time.monotonic() + UPKEEP_S
+        between = " and ".join(map(str, self._sites))
+        self._set_state("running", f"{', '.join(self._tables)} between {between}")
+        return is_behind
+
+    def _load(self) -> None:
+        """Read the position. Raises unless this process still runs the link."""
+        found = []
+        for site in self._sites:
+            if (position := store.positions(site.sql).get(self._name)) is None:
+                raise Removed(f"link {self._name} was removed from {site}")
+            if position.runner != self._runner:
+                raise Superseded(f"another process has taken over link {self._name}")
+            found.append(position)
+        if found[0].round - found[1].round not in (0, 1):
+            raise NeedsCopy("the clusters disagree about the link's position", hint=RECOPY)
+        self._positions = found
+        self._on_committed()
+
+    def _cursors(self) -> tuple[int, int]:
+        """Return the ends of the last windows that both clusters have applied."""
+        return self._positions[1].remote_ts, self._positions[1].local_ts
+
+    def _on_committed(self) -> None:
+        for reporter, position in zip(self._reporters, self._positions, strict=True):
+            reporter.rows, reporter.conflicts = position.row_count, position.conflict_count
+        if self._positions[1].round:
+            for site, cursor in zip(self._sites, self._cursors(), strict=True):
+                site.spool.trim(cursor)
+
+    def _fill_spools(self) -> None:
+        for site, cursor in zip(self._sites, self._cursors(), strict=True):
+            if site.frontier is None and self._positions[1].round:
+                site.frontier = cursor
+            elif site.frontier is None:
+                self._set_state("copying", f"reading the tables of {site}")
+                site.read_state(cursor)
+
+    def _windows(self, nows: Sequence[int]) -> tuple[Sequence[int], bool]:
+        """Return where the round's windows end, and whether that leaves a backlog."""
+        first, second = self._positions
+        if first.round > second.round or not second.round:
+            return (first.local_ts, first.remote_ts), True
+        if timestamp_ms(max(nows)) - timestamp_ms(min(nows)) <= SKEW_MS:
+            nows = [min(nows)] * 2
+        cut = min(site.spool.timestamp_at(ROUND_CHANGES) for site in self._sites)
+        uptos = [max(at, min(now, cut)) for at, now in zip(self._cursors(), nows, strict=True)]
+        return uptos, cut < max(nows)
+
+    def _exchange(self, uptos: Sequence[int]) -> None:
+        """Commit the next round in each cluster that lacks it."""
+        first, second = self._positions
+        number = second.round + 1
+        merges = first.merges if first.round == number else self._resolver is not None
+        for own, other in ((0, 1), (1, 0)):
+            if (old := self._positions[own]).round == number:
+                continue
+            site, source = self._sites[own], self._sites[other]
+            new = replace(
+                old, round=number, local_ts=uptos[own], remote_ts=uptos[other], merges=merges
+            )
+            progress = self._copy_progress(site, source, new) if number == 1 else lambda _: None
+            applier = Applier(site, source, new, own == 0, self._resolver, progress)
+            self._positions[own] = applier.run()
+            if applier.failures:
+                what = (
+                    f"the resolver failed on {len(applier.failures)} rows, so the later write won"
+                )
+                self._announce("running", f"{what}: {applier.failures[0]}")
+        self._on_committed()
+
+    def _copy_progress(self, site: Site, source: Site, new: Position) -> Callable[[int], None]:
+        total = source.spool.count(new.remote_ts)
+        # Writes have piled up during the copy. They are read now, before the transaction begins.
+        site.read(self._name)
+
+        def show(done: int) -> None:
+            if done == total or time.monotonic() >= self._progress_at:
+                self._progress_at = time.monotonic() + RETRY_S
+                self._set_state("copying", f"{done:,} of {total:,} rows from {source} to {site}")
+
+        return show
+
+
+def _is_transient(error: PhantomError) -> bool:
+    if isinstance(error, SqlError):
+        return error.is_transient
+    return isinstance(error, Unreachable | NoLeader | Conflict | UnknownOutcome)
+
+
+def _is_conflict(error: PhantomError) -> bool:
+    """Whether the round has only lost a race with the application's writes."""
+    return not isinstance(error, Altered) and error.sqlstate in ("40001", "40P01", "23505")

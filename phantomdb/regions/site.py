@@ -1,0 +1,142 @@
+"""One cluster of a link: its feed, its SQL session, and the spool of its own changes.
+
+The feed also shows the rows that the link has written. Those echoes are recognised by the record in
+`phantom_region.applied` that has the same commit timestamp, and are removed from the spool.
+"""
+
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+
+from phantomdb.base.errors import Conflict, Refused
+from phantomdb.base.world import Address
+from phantomdb.client.admin import Admin
+from phantomdb.feed import Gap, Source, Window
+from phantomdb.regions import store, tables
+from phantomdb.regions.session import Session
+from phantomdb.regions.spool import Entry, Spool
+from phantomdb.regions.tables import Table
+
+#: How long the feed retries by itself. After that the link reports that it is waiting.
+PATIENCE_S = 3.0
+#: A node that leaves a request unanswered for this long is passed over.
+REQUEST_S = 15.0
+RECOPY = "Run the link once with --recopy. Rows that only one cluster has are copied to the other."
+_HOLD_NAME_MAX = 128
+
+
+class NeedsCopy(Refused):
+    """The link cannot go on from its position."""
+
+
+class Altered(Conflict):
+    """A table has changed since it was inspected."""
+
+
+class Site:
+    """A cluster as the link sees it. It is shown as the admin address that the user gave."""
+
+    def __init__(self, admin: Admin, database: str, sql_address: Address | None) -> None:
+        self._address = str(admin.address)
+        self.database = database
+        admin = replace(admin, timeout_s=min(admin.timeout_s, REQUEST_S))
+        self.feed = Source(admin, database, patience_s=PATIENCE_S, discover=sql_address is None)
+        self.sql = Session(self._address, self._answering_admin, database, sql_address)
+        self.tables: dict[str, Table] = {}
+        self.spool = Spool()
+        #: The timestamp up to which the spool is complete; `None` if it has not been filled.
+        self.frontier: int | None = None
+
+    def __str__(self) -> str:
+        """Return the admin address."""
+        return self._address
+
+    def _answering_admin(self) -> Admin:
+        self.feed.now()
+        return self.feed.admin
+
+    def close(self) -> None:
+        """Close the connections and the spool."""
+        self.sql.close()
+        self.feed.close()
+        self.spool.close()
+
+    def hold(self, link: str, at: int | None = None) -> int:
+        """Retain the row versions from a timestamp on, by default from now. Returns it."""
+        return self.feed.hold(self._hold_name(link), at, kind="region", detail=f"link {link}")
+
+    def release(self, link: str) -> bool:
+        """Release the link's retention hold. Returns whether there was one."""
+        return self.feed.release(self._hold_name(link))
+
+    def _hold_name(self, link: str) -> str:
+        return f"link:{link}:{self.database}"[:_HOLD_NAME_MAX]
+
+    def inspect(self, names: Sequence[str]) -> list[Table]:
+        """Describe the tables, and empty the spool if its rows have other columns."""
+        found = [tables.inspect(self.sql, str(self), name) for name in names]
+        if self.tables != {it.name: it for it in found}:
+            self.forget()
+        self.tables = {it.name: it for it in found}
+        return found
+
+    def forget(self) -> None:
+        """Empty the spool, so that it is filled again from the link's position."""
+        self.spool.close()
+        self.spool, self.frontier = Spool(), None
+
+    def read_state(self, at: int) -> None:
+        """Fill the empty spool with all rows as of a timestamp. Raises `NeedsCopy`."""
+        with self._without_gap():
+            window = self.feed.window([*self.tables], None, at)
+            if altered := self._altered(window):
+                raise NeedsCopy(f"{altered} at {self} was altered during the copy", hint=RECOPY)
+            self.spool.add(self._changes(window, ""))
+        self.frontier = at
+
+    def read(self, link: str, upto: int | None = None) -> None:
+        """Add the changes up to a timestamp, by default up to now. Raises `NeedsCopy`."""
+        assert self.frontier is not None, "the link sets where reading begins"
+        if upto is not None and upto <= self.frontier:
+            return
+        with self._without_gap():
+            window = self.feed.window([*self.tables, store.APPLIED], self.frontier, upto)
+            if reset := next((it.name for it in window.tables if it.is_reset), None):
+                raise NeedsCopy(
+                    f"{reset} at {self} was truncated, rewritten or created anew",
+                    hint=f"Make the same change in the other cluster. {RECOPY}",
+                )
+            if altered := self._altered(window):
+                raise Altered(f"{altered} at {self} was altered")
+            self.spool.add(self._changes(window, link))
+        while record := self.spool.pop(store.APPLIED):
+            applied = store.Applied(*json.loads(record.after or ""))
+            # This also drops a row that was inserted and deleted just before the link inserted it.
+            self.spool.discard(applied.table, applied.echoes, applied.upto, record.ts)
+            self.spool.add((applied.table, key, None, None, record.ts) for key in applied.deletions)
+        self.frontier = max(window.upto, self.frontier)
+
+    @contextmanager
+    def _without_gap(self) -> Iterator[None]:
+        try:
+            yield
+        except Gap as error:
+            message = f"{self} no longer has the changes since the link's position"
+            raise NeedsCopy(message, hint=RECOPY) from error
+
+    def _altered(self, window: Window) -> str | None:
+        """Return a table whose columns are not those that were inspected."""
+        for found, known in zip(window.tables, self.tables.values(), strict=False):
+            columns = sorted((it.name, it.type_oid, it.typmod) for it in found.columns)
+            if columns != [(it.name, it.type_oid, it.typmod) for it in known.columns]:
+                return known.name
+        return None
+
+    def _changes(self, window: Window, link: str) -> Iterator[Entry]:
+        for change in window.changes():
+            if table := self.tables.get(change.table):
+                before, after = table.encode(change.before), table.encode(change.after)
+                yield table.name, table.encode_key(change.key), before, after, change.ts
+            elif change.after and change.key["link"] == link:
+                yield store.APPLIED, str(change.key["part"]), None, change.after["keys"], change.ts

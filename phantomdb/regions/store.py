@@ -1,0 +1,232 @@
+"""The tables of `phantom_region`, which both clusters have.
+
+    links      a row for each link, with the last round that this cluster has committed
+    applied    the keys that a round has written here; only its versions in the feed are read
+    conflicts  both versions of each row that the two clusters wrote at once
+
+A round's transaction writes all three together with the rows, so a round is applied exactly once.
+"""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import astuple, dataclass, fields
+from datetime import UTC, datetime
+from typing import Any, NamedTuple
+
+from phantomdb.base.errors import Conflict, Refused
+from phantomdb.feed import timestamp_ms
+from phantomdb.regions.resolution import Encoded
+from phantomdb.regions.session import Session
+
+FORMAT = 1
+APPLIED = "phantom_region.applied"
+#: A version in a conflict is cut to about this size, so that three of them fit in one row.
+VERSION_BYTES_MAX = 1 << 20
+
+_TABLES = """
+    CREATE SCHEMA IF NOT EXISTS phantom_region;
+    CREATE TABLE IF NOT EXISTS phantom_region.applied (
+        link text, part int, keys text NOT NULL, PRIMARY KEY (link, part)
+    );
+    CREATE TABLE IF NOT EXISTS phantom_region.conflicts (
+        id bigserial PRIMARY KEY,
+        link text NOT NULL,
+        table_name text NOT NULL,
+        key jsonb NOT NULL,
+        kept text NOT NULL,
+        local jsonb,
+        remote jsonb,
+        merged jsonb,
+        local_at timestamptz,
+        remote_at timestamptz NOT NULL,
+        error text,
+        detected_at timestamptz NOT NULL DEFAULT now()
+    );
+    CREATE TABLE IF NOT EXISTS phantom_region.links (
+        name text PRIMARY KEY,
+        cluster text NOT NULL,
+        other_cluster text NOT NULL,
+        tables text[] NOT NULL,
+        runner text NOT NULL,
+        round bigint NOT NULL,
+        local_ts bigint NOT NULL,
+        remote_ts bigint NOT NULL,
+        merges bool NOT NULL,
+        row_count bigint NOT NULL,
+        conflict_count bigint NOT NULL,
+        format int NOT NULL
+    )
+"""
+_CONFLICT_COLUMNS = "link, table_name, key, kept, local, remote, merged, local_at, remote_at, error"
+
+Row = Mapping[str, str | None]
+
+
+@dataclass(frozen=True, slots=True)
+class Position:
+    """A row of `links`. Round 0 has only chosen the timestamps at which round 1 copies."""
+
+    name: str
+    cluster: str
+    other_cluster: str
+    tables: list[str]
+    #: The process that runs the link. Starting another one ends it.
+    runner: str
+    round: int
+    #: The ends of the round's windows in this cluster and in the other.
+    local_ts: int
+    remote_ts: int
+    #: Whether the round uses a resolver.
+    merges: bool = False
+    row_count: int = 0
+    conflict_count: int = 0
+    format: int = FORMAT
+
+
+class Applied(NamedTuple):
+    """Tells readers of the feed what the link did to some rows of a table, in the same commit."""
+
+    table: str
+    #: The end of the local window. The link saw no later change of the `echoes`.
+    upto: int
+    #: Rows that got the other cluster's values, and must not be sent back.
+    echoes: list[Encoded]
+    #: Absent rows that a resolver has left absent. The feed shows no change for them.
+    deletions: list[Encoded]
+
+
+class ConflictRecord(NamedTuple):
+    """A row of `conflicts`. `kept` is `local`, `remote` or `merged`."""
+
+    table: str
+    key: Row
+    kept: str
+    local: Row | None
+    remote: Row | None
+    merged: Row | None
+    #: `None` if the local write was sent in an earlier round.
+    local_ts: int | None
+    remote_ts: int
+    error: str | None
+
+
+_POSITION = ", ".join(it.name for it in fields(Position))
+
+
+def exists(sql: Session) -> bool:
+    """Whether any link has created the tables."""
+    [(found,)] = sql.run("SELECT to_regclass('phantom_region.links') IS NOT NULL")
+    return bool(found)
+
+
+def create(sql: Session) -> None:
+    """Create the tables, unless they exist."""
+    if not exists(sql):
+        sql.run(_TABLES)
+
+
+def positions(sql: Session) -> dict[str, Position]:
+    """Return the links by name. Raises `Refused` for a newer format."""
+    found = [Position(*it) for it in sql.run(f"SELECT {_POSITION} FROM phantom_region.links")]
+    for position in found:
+        if position.format != FORMAT:
+            message = f"link {position.name} has format {position.format}, not {FORMAT}"
+            raise Refused(message, hint="Upgrade the phantomdb package of this machine.")
+    return {it.name: it for it in found}
+
+
+def insert(sql: Session, position: Position) -> None:
+    """Add a link."""
+    sql.copy(f"phantom_region.links ({_POSITION})", [astuple(position)])
+
+
+def delete(sql: Session, name: str) -> bool:
+    """Remove a link, after any round that is being applied. Returns whether it existed."""
+    found = sql.run("DELETE FROM phantom_region.links WHERE name = $1 RETURNING name", name)
+    clear_applied(sql, name)
+    return bool(found)
+
+
+def take_over(sql: Session, name: str, runner: str) -> None:
+    """Make `runner` the only process that can commit the link's rounds."""
+    sql.run("UPDATE phantom_region.links SET runner = $2 WHERE name = $1", name, runner)
+
+
+def advance(sql: Session, new: Position) -> None:
+    """Store the next round, and lock the link's row. Raises `Conflict` if it is not the next."""
+    found = sql.run(
+        "UPDATE phantom_region.links SET round = $3, local_ts = $4, remote_ts = $5, merges = $6"
+        " WHERE name = $1 AND runner = $2 AND round = $7 RETURNING round",
+        *(new.name, new.runner, new.round, new.local_ts, new.remote_ts, new.merges, new.round - 1),
+    )
+    if not found:
+        raise Conflict(f"the position of {new.name} has changed")
+
+
+def store_counts(sql: Session, position: Position) -> None:
+    """Store the totals of rows and conflicts."""
+    sql.run(
+        "UPDATE phantom_region.links SET row_count = $2, conflict_count = $3 WHERE name = $1",
+        *(position.name, position.row_count, position.conflict_count),
+    )
+
+
+def record_applied(sql: Session, name: str, part: int, applied: Applied) -> None:
+    """Record one batch of the open transaction."""
+    sql.run(
+        "INSERT INTO phantom_region.applied VALUES ($1, $2, $3)"
+        " ON CONFLICT (link, part) DO UPDATE SET keys = excluded.keys",
+        *(name, part, json.dumps(applied)),
+    )
+
+
+def clear_applied(sql: Session, name: str) -> None:
+    """Delete the records of committed rounds. The feed still has them."""
+    sql.run("DELETE FROM phantom_region.applied WHERE link = $1", name)
+
+
+def record_conflicts(sql: Session, name: str, records: Sequence[ConflictRecord]) -> None:
+    """Add conflicts in the open transaction."""
+    rows = (
+        (
+            *(name, it.table, json.dumps(it.key), it.kept),
+            *map(_version, (it.local, it.remote, it.merged)),
+            *(_time(it.local_ts), _time(it.remote_ts), it.error),
+        )
+        for it in records
+    )
+    sql.copy(f"phantom_region.conflicts ({_CONFLICT_COLUMNS})", rows)
+
+
+def list_conflicts(sql: Session, name: str | None, limit: int) -> list[dict[str, Any]]:
+    """Return the latest conflicts as JSON values, the oldest of them first."""
+    if not exists(sql):
+        return []
+    columns = f"id, {_CONFLICT_COLUMNS}, detected_at"
+    rows = sql.run(
+        f"SELECT {columns} FROM phantom_region.conflicts"
+        " WHERE $1::text IS NULL OR link = $1 ORDER BY id DESC LIMIT $2",
+        *(name, limit),
+    )
+    keys = columns.replace("table_name", "table").split(", ")
+    shown = ([it.isoformat() if isinstance(it, datetime) else it for it in row] for row in rows)
+    return [dict(zip(keys, row, strict=True)) for row in shown][::-1]
+
+
+def _version(row: Row | None) -> str | None:
+    if row is None:
+        return None
+    sizes = [len(it.encode()) for it in row.values() if it]
+    if sum(sizes) > VERSION_BYTES_MAX:
+        most = VERSION_BYTES_MAX // len(sizes)
+        row = {name: it and _cut(it, most) for name, it in row.items()}
+    return json.dumps(row, ensure_ascii=False)
+
+
+def _cut(text: str, most_bytes: int) -> str:
+    kept = text.encode()[:most_bytes].decode(errors="ignore")
+    return text if kept == text else f"{kept}... (cut)"
+
+
+def _time(ts: int | None) -> datetime | None:
+    return None if ts is None else datetime.fromtimestamp(timestamp_ms(ts) / 1_000, UTC)
