@@ -200,7 +200,7 @@ class AlterTable:
         for kind, *fields in self.actions:
             table, remark = draft.get(before.oid) or before, None
             # What is said at the end is about other tables.
-            cascades = kind == "drop_constraint" and fields.pop()
+            cascades = kind in ("drop_column", "drop_constraint") and fields.pop()
             keeps_rows = kind == "set_type" and fields.pop()
             match kind:
                 case "add_index":
@@ -223,8 +223,7 @@ class AlterTable:
                 _check_unread(self.related, table, fields[0])
             draft.put(now)
             if kind in ("drop_column", "drop_constraint"):
-                views = _views_of(self.related, table, fields[0]) if kind == "drop_column" else []
-                remarks += _release(draft, now, kind, fields[0], cascades=cascades, views=views)
+                remarks += _release(draft, self.related, table, kind, fields[0], cascades=cascades)
             if kind == "drop_column":
                 gone = [it for it in self.related if changed.get(it.oid, it) is None]
                 _check_undrawn(draft, self.related, gone, f"column {fields[0]} of table {name}")
@@ -242,11 +241,10 @@ def _with_new_entries(table: Table, old: Sequence[Index], unused: Iterator[int])
     return replace(table, indexes=tuple(indexes))
 
 
-def _views_of(related: Sequence[Table], table: Table, name: str) -> list[tuple[Table, str]]:
+def _views_of(related: Sequence[Table], table: Table, at: int) -> list[tuple[Table, str]]:
     """Return the views that read a column, and those that read them, each with what it reads."""
-    at = table.find(name)
-    first = [] if at is None else readers_of_column(related, table, at + 1)
-    views = [(view, f"column {name} of table {table.name}") for view in first]
+    first = readers_of_column(related, table, at + 1)
+    views = [(view, f"column {table.columns[at].name} of table {table.name}") for view in first]
     return views + [(view, f"view {read.name}") for view, read in readers(related, first)]
 
 
@@ -268,21 +266,27 @@ def _check_undrawn(
 
 
 def _release(
-    draft: Draft,
-    table: Table,
-    kind: str,
-    name: str,
-    *,
-    cascades: bool,
-    views: Sequence[tuple[Table, str]],
+    draft: Draft, related: Sequence[Table], before: Table, kind: str, name: str, *, cascades: bool
 ) -> list[Remark]:
-    """Drop views, and foreign keys that refer to columns which nothing keeps unique any more."""
+    """Drop the views, foreign keys and generated columns that need a column or constraint."""
+    table = draft.get(before.oid) or before
     what = f"constraint {name} on table {table.name}"
     on = f"index {name}"
+    views: dict[int, tuple[Table, str]] = {}
+    columns = []
     if kind == "drop_column":
         what = on = f"column {name} of table {table.name}"
+        at = _place(before, name)
+        generated = before.generated_from(at)
+        columns = [
+            (f"column {before.columns[it].name} of table {table.name}", on) for it in generated
+        ]
+        views = {it[0].oid: it for of in (at, *generated) for it in _views_of(related, before, of)}
     lost = [it for it in draft.references(table) if not has_key_over(table, it[1].parent_columns)]
-    return release(draft, lost, what, lambda _: on, cascades=cascades, views=views)
+    found = list(views.values())
+    return release(
+        draft, lost, what, lambda _: on, cascades=cascades, views=found, defaults=columns
+    )
 
 
 #: What becomes of other tables and of sequences, by their numbers.
@@ -388,13 +392,20 @@ def _drop_column(
 
 
 def without_column(table: Table, at: int) -> Table:
-    """Return a table without the column of a place. Raises `NotSupported` for one of its key."""
+    """Return a table without the column of a place, and the columns generated from it.
+
+    Raises `NotSupported` for a column of its key.
+    """
+    for generated in table.generated_from(at):
+        table = without_column(table, generated)
     distribution.check_drop(table, at + 1)
     if at + 1 in table.primary_key:
         raise NotSupported("DROP COLUMN of a primary key is not supported")
     column = table.columns[at]
     gone = f"........pg.dropped.{at + 1}........"
-    dropped = replace(column, name=gone, not_null=False, default=None, is_dropped=True)
+    dropped = replace(
+        column, name=gone, not_null=False, default=None, is_dropped=True, generated=None
+    )
     # What is over it, or says something of it together with others, goes with it.
     indexes = (index for index in table.indexes if at + 1 not in index.columns)
     checks = (check for check in table.checks if at + 1 not in check.columns)
@@ -407,6 +418,8 @@ def without_column(table: Table, at: int) -> Table:
 def _set_default(table: Table, name: str, default: str | None) -> Altered:
     at = _place(table, name)
     column = table.columns[at]
+    if column.generated is not None:
+        raise WrongSyntax(f'column "{name}" of relation "{table.name}" is a generated column')
     if isinstance(column.default, tuple) and column.default[1] != SERIAL:
         message = f'column "{name}" of relation "{table.name}" is an identity column'
         raise WrongSyntax(
@@ -430,7 +443,7 @@ def _add_identity(
         raise Refused(f"{of} must be declared NOT NULL before identity can be added")
     if isinstance(column.default, tuple) and column.default[1] != SERIAL:
         raise Refused(f"{of} is already an identity column")
-    if column.default is not None:
+    if column.default is not None or column.generated is not None:
         raise Refused(f"{of} already has a default value")
     own = replace(SequenceOptions.read(options), owner=(table.oid, at + 1))
     sequence = Table(number, 1, number, table.colocation, table.schema, called, (), (), "", own)
@@ -477,6 +490,12 @@ def _set_not_null(table: Table, name: str) -> Altered:
 def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: str) -> Altered:
     at = _place(table, name)
     distribution.check_new_type(table, at + 1, type_oid)
+    for generated in table.generated_from(at):
+        reader = table.columns[generated].name
+        raise NotSupported(
+            "cannot alter type of a column used by a generated column",
+            detail=f'Column "{name}" is used by generated column "{reader}".',
+        )
     new = replace(table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation)
     return _with(table, at, new), None
 

@@ -26,6 +26,7 @@ from phantomdb.catalog.decisions import (
 from phantomdb.catalog.descriptors import (
     Check,
     Column,
+    Comment,
     Descriptor,
     Enumeration,
     Namespace,
@@ -43,6 +44,9 @@ from phantomdb.catalog.roles import databases, grants
 from phantomdb.catalog.temporary import ClearSchema, WithSchema
 from phantomdb.catalog.views import CreateView, readers
 
+#: The OID of `pg_class`.
+_PG_CLASS = 1259
+
 
 def _is_there(name: str, *, if_not_exists: bool) -> Decision:
     """Decide a CREATE whose name is taken."""
@@ -50,6 +54,14 @@ def _is_there(name: str, *, if_not_exists: bool) -> Decision:
     if not if_not_exists:
         raise DuplicateTable(message)
     return Decision(remarks=(Remark(DuplicateTable.sqlstate, f"{message}, skipping"),))
+
+
+def _placed(comment: Comment, table: Table) -> Comment:
+    """Give a comment that LIKE copied the OID of its object, in place of that object's position."""
+    if comment.column:
+        return replace(comment, oid=table.oid)
+    parts = table.indexes if comment.class_oid == _PG_CLASS else table.checks
+    return replace(comment, oid=parts[comment.oid - 1].oid)
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +126,7 @@ class CreateTable:
         for key in self.foreign_keys:
             made = key.added_to(made, next(unused))
         draft = Draft(self.related)
-        draft.put(made)
+        draft.put(replace(made, comments=tuple(_placed(it, made) for it in made.comments)))
         return Decision({**draft.decision().objects, **tables})
 
 
@@ -338,10 +350,10 @@ def _decode_of_relations(
 def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateTable:
     schema, name, columns, key, key_name, sequences, indexes, checks = fields[:8]
     if_not_exists, *options = fields[8:]
-    prefixes, mapping = options or ((None, None), None)
+    prefixes, mapping, comments = options or ((None, None), None, ())
     read = tuple(Column.read(column) for column in columns)
     table = Table(0, 1, 0, FIRST_SET, schema, name, read, tuple(key), key_name)
-    table = replace(table, search_mapping=mapping)
+    table = replace(table, search_mapping=mapping, comments=tuple(map(Comment.read, comments)))
     table = replace(
         table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes)
     )

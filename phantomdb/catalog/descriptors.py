@@ -24,6 +24,8 @@ FORMAT_DISTRIBUTED = 4
 FORMAT_WITH_PREFIXES = 5
 #: The format of a table with a search mapping.
 FORMAT_WITH_MAPPING = 6
+#: The format of a table with generated columns. Its mapping may be null.
+FORMAT_WITH_GENERATED = 7
 #: So many fields has one that says all.
 _FIELDS_WITH_RULES = 16
 #: What a descriptor says it is of.
@@ -49,6 +51,14 @@ NO_ACTION, RESTRICT, CASCADE, SET_NULL, SET_DEFAULT = range(5)
 
 
 @dataclass(frozen=True, slots=True)
+class Formula:
+    """Something over the columns of a table, as `Check` has its condition."""
+
+    text: str
+    shown: str
+
+
+@dataclass(frozen=True, slots=True)
 class Column:
     """A column: name, type OID, type modifier, whether NULL is refused, collation, default.
 
@@ -64,6 +74,8 @@ class Column:
     #: What older rows have in it, in PostgreSQL's binary.
     missing: bytes | None = None
     is_dropped: bool = False
+    #: The expression of a stored generated column.
+    generated: Formula | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Column":
@@ -72,12 +84,15 @@ class Column:
         unsaid: list[Any] = ["default", None, None, False]
         collation, default, missing, is_dropped = [*more, *unsaid[len(more) :]]
         default = tuple(default) if isinstance(default, list) else default
-        return cls(name, type_oid, typmod, not_null, collation, default, missing, is_dropped)
+        own = (collation, default, missing, is_dropped)
+        generated = Formula(*fields[8][:2]) if fields[8:] and fields[8] else None
+        return cls(name, type_oid, typmod, not_null, *own, generated)
 
     def fields(self) -> list[Any]:
         """Return what is written of it: what says nothing is left out at the end."""
         own: list[Any] = [self.collation, self.default, self.missing, self.is_dropped]
-        for nothing in (False, None, None, "default"):
+        own.append(self.generated and [self.generated.text, self.generated.shown])
+        for nothing in (None, False, None, None, "default"):
             if own[-1] != nothing:
                 break
             own.pop()
@@ -116,14 +131,6 @@ class SequenceOptions:
 def columns_in(text: str) -> frozenset[int]:
     """Return the numbers of the columns in an expression; what is in quotes names none."""
     return frozenset(map(int, _COLUMN.findall(_QUOTED.sub("", text))))
-
-
-@dataclass(frozen=True, slots=True)
-class Formula:
-    """Something over the columns of a table, as `Check` has its condition."""
-
-    text: str
-    shown: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -434,6 +441,11 @@ class Table:
         places = (at for at, column in enumerate(self.columns) if not column.is_dropped)
         return next((at for at in places if self.columns[at].name == name), None)
 
+    def generated_from(self, at: int) -> list[int]:
+        """Return the places of the generated columns that read the column at a place."""
+        formulas = enumerate(column.generated for column in self.columns)
+        return [place for place, it in formulas if it and at + 1 in columns_in(it.text)]
+
     def encode(self) -> bytes:
         """Write it."""
         columns = [column.fields() for column in self.columns]
@@ -443,7 +455,8 @@ class Table:
         ]
         rules.append(self.referenced_by)
         has_rules = any(rules)
-        has_mapping = self.search_mapping is not None
+        has_generated = any(column.generated for column in self.columns)
+        has_mapping = self.search_mapping is not None or has_generated
         has_prefixes = self.prefixes != (None, None) or has_mapping
         says_distribution = self.distribution is not None or has_prefixes
         says_access = self.access is not None or says_distribution
@@ -457,7 +470,7 @@ class Table:
         if says_distribution:
             format_number = FORMAT_WITH_PREFIXES if has_prefixes else FORMAT_DISTRIBUTED
         if has_mapping:
-            format_number = FORMAT_WITH_MAPPING
+            format_number = FORMAT_WITH_GENERATED if has_generated else FORMAT_WITH_MAPPING
         return cbor2.dumps(
             [
                 format_number,
@@ -485,7 +498,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Read one; fields that a newer node appended are passed over."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_WITH_MAPPING, f"a descriptor of format {values[0]}"
+        assert values[0] <= FORMAT_WITH_GENERATED, f"a descriptor of format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )

@@ -251,7 +251,8 @@ def _release_columns(
     type_oid, called = of
     for at in reversed(range(len(before.columns))):
         table, column = draft.get(before.oid), before.columns[at]
-        if table is None or column.is_dropped or column.type_oid != type_oid:
+        names_it = column.generated and f'pg_type."{type_oid}"' in column.generated.text
+        if table is None or column.is_dropped or not (column.type_oid == type_oid or names_it):
             continue
         what = f"column {column.name} of table {shown(table)}"
         yield what, called

@@ -61,6 +61,8 @@ class CreateSchema:
     name: str
     if_not_exists: bool
     there: Namespace | None
+    #: The role of AUTHORIZATION.
+    owner: int | None = None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateSchema`."""
@@ -70,7 +72,8 @@ class CreateSchema:
                 raise DuplicateSchema(message)
             return Decision(remarks=(Remark(DuplicateSchema.sqlstate, f"{message}, skipping"),))
         made = _after(self.name, self.there, numbers)
-        return Decision({made.oid: replace(made, is_dropped=False, comment=None)})
+        access = made.access if self.owner is None else Access(self.owner)
+        return Decision({made.oid: replace(made, is_dropped=False, comment=None, access=access)})
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,8 +244,8 @@ def decode(
     there = tuple(it for it in found if it is None or isinstance(it, Namespace))
     tables, types = inside
     match kind, *fields:
-        case "create_schema", name, if_not_exists:
-            return CreateSchema(name, if_not_exists, there[0])
+        case "create_schema", name, if_not_exists, owner:
+            return CreateSchema(name, if_not_exists, there[0], owner)
         case "comment_schema", name, text:
             return CommentSchema(name, text, there[0])
         case "own_schema", name, owner, access:

@@ -31,6 +31,8 @@ FORMAT = 1
 _SELECT = [0]
 _SCAN, _JOIN, _DERIVED = range(3)
 _QUERY_FIELDS = 16
+#: The position of `with_ties`. The fields between concern writes and EXPLAIN.
+_WITH_TIES = 22
 
 Raw: TypeAlias = Sequence[Any]  # type: ignore[explicit-any]
 
@@ -146,6 +148,7 @@ def _query(raw: Raw) -> Query:
         limit=_maybe(limit),
         offset=_maybe(offset),
         commons=tuple(map(_common, commons)),
+        with_ties=len(raw) > _WITH_TIES and raw[_WITH_TIES],
     )
 
 
@@ -167,6 +170,7 @@ def _raw_query(query: Query) -> Raw:
         [],
         query.distinct_on,
         [_raw_window(window) for window in query.windows],
+        *(([], [], [], [], None, 0, True) if query.with_ties else ()),
     ]
 
 

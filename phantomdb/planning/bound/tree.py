@@ -247,6 +247,7 @@ class Query:
     limit: Expr | None = None
     offset: Expr | None = None
     commons: tuple[Common, ...] = ()
+    with_ties: bool = False
 
     def nodes(self) -> Iterator[Item]:
         """Yield all joins and relations of its FROM."""

@@ -22,6 +22,7 @@
 //!                                                               4 -Infinity, 8 not only -0
 //! vectors   length u32 | as floats, a dimension
 //! lengths   count i64 | months i64 | days i64 | microseconds i128
+//! squares   length u32 | the values, as numerics or floats | their squares, likewise
 //! extremes  nothing, or the value as the one column of a row    (types: codec/row)
 //! booleans  nothing, or u8
 //! bits      nothing, or i64
@@ -40,10 +41,11 @@ mod exact;
 mod lists;
 mod pieces;
 mod registry;
+mod squares;
 mod states;
 mod sums;
 mod vectors;
 
 pub use exact::ExactSum;
-pub use registry::{AGGREGATES, Aggregate, Function, aggregate, aggregates_named};
+pub use registry::{AGGREGATES, Aggregate, Function, Spread, aggregate, aggregates_named};
 pub use states::{Groups, Phase, STATE_FORMAT, States};

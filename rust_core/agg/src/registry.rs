@@ -29,6 +29,8 @@ pub enum Function {
     SumVectors,
     /// `avg(vector)`
     AverageVectors,
+    /// A variance or a standard deviation.
+    Spread(Spread),
     /// The least value.
     Min,
     /// The greatest value.
@@ -53,6 +55,15 @@ pub enum Function {
     JsonArray,
     /// The JSON object of all names and values.
     JsonObject,
+}
+
+/// Which measure of spread is computed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Spread {
+    /// Whether the values are a sample, not the whole population.
+    pub is_sample: bool,
+    /// Whether it is the standard deviation, not the variance.
+    pub is_root: bool,
 }
 
 impl Function {
@@ -98,6 +109,11 @@ const fn row(
 
 use Function as F;
 use TypeId as T;
+
+const VAR_SAMP: F = F::Spread(Spread { is_sample: true, is_root: false });
+const VAR_POP: F = F::Spread(Spread { is_sample: false, is_root: false });
+const STDDEV_SAMP: F = F::Spread(Spread { is_sample: true, is_root: true });
+const STDDEV_POP: F = F::Spread(Spread { is_sample: false, is_root: true });
 
 /// All aggregates, by OID.
 #[rustfmt::skip] // A line a row.
@@ -145,6 +161,18 @@ pub static AGGREGATES: &[Aggregate] = &[
     row(2145, "min", &[T::TEXT], (T::TEXT, F::Min)),
     row(2146, "min", &[T::NUMERIC], (T::NUMERIC, F::Min)),
     row(2147, "count", &[T::ANY], (T::INT8, F::Count)),
+    row(2148, "variance", &[T::INT8], (T::NUMERIC, VAR_SAMP)),
+    row(2149, "variance", &[T::INT4], (T::NUMERIC, VAR_SAMP)),
+    row(2150, "variance", &[T::INT2], (T::NUMERIC, VAR_SAMP)),
+    row(2151, "variance", &[T::FLOAT4], (T::FLOAT8, VAR_SAMP)),
+    row(2152, "variance", &[T::FLOAT8], (T::FLOAT8, VAR_SAMP)),
+    row(2153, "variance", &[T::NUMERIC], (T::NUMERIC, VAR_SAMP)),
+    row(2154, "stddev", &[T::INT8], (T::NUMERIC, STDDEV_SAMP)),
+    row(2155, "stddev", &[T::INT4], (T::NUMERIC, STDDEV_SAMP)),
+    row(2156, "stddev", &[T::INT2], (T::NUMERIC, STDDEV_SAMP)),
+    row(2157, "stddev", &[T::FLOAT4], (T::FLOAT8, STDDEV_SAMP)),
+    row(2158, "stddev", &[T::FLOAT8], (T::FLOAT8, STDDEV_SAMP)),
+    row(2159, "stddev", &[T::NUMERIC], (T::NUMERIC, STDDEV_SAMP)),
     row(2236, "bit_and", &[T::INT2], (T::INT2, F::BitAnd)),
     row(2237, "bit_or", &[T::INT2], (T::INT2, F::BitOr)),
     row(2238, "bit_and", &[T::INT4], (T::INT4, F::BitAnd)),
@@ -157,6 +185,30 @@ pub static AGGREGATES: &[Aggregate] = &[
     row(2517, "bool_and", &[T::BOOL], (T::BOOL, F::All)),
     row(2518, "bool_or", &[T::BOOL], (T::BOOL, F::Any)),
     row(2519, "every", &[T::BOOL], (T::BOOL, F::All)),
+    row(2641, "var_samp", &[T::INT8], (T::NUMERIC, VAR_SAMP)),
+    row(2642, "var_samp", &[T::INT4], (T::NUMERIC, VAR_SAMP)),
+    row(2643, "var_samp", &[T::INT2], (T::NUMERIC, VAR_SAMP)),
+    row(2644, "var_samp", &[T::FLOAT4], (T::FLOAT8, VAR_SAMP)),
+    row(2645, "var_samp", &[T::FLOAT8], (T::FLOAT8, VAR_SAMP)),
+    row(2646, "var_samp", &[T::NUMERIC], (T::NUMERIC, VAR_SAMP)),
+    row(2712, "stddev_samp", &[T::INT8], (T::NUMERIC, STDDEV_SAMP)),
+    row(2713, "stddev_samp", &[T::INT4], (T::NUMERIC, STDDEV_SAMP)),
+    row(2714, "stddev_samp", &[T::INT2], (T::NUMERIC, STDDEV_SAMP)),
+    row(2715, "stddev_samp", &[T::FLOAT4], (T::FLOAT8, STDDEV_SAMP)),
+    row(2716, "stddev_samp", &[T::FLOAT8], (T::FLOAT8, STDDEV_SAMP)),
+    row(2717, "stddev_samp", &[T::NUMERIC], (T::NUMERIC, STDDEV_SAMP)),
+    row(2718, "var_pop", &[T::INT8], (T::NUMERIC, VAR_POP)),
+    row(2719, "var_pop", &[T::INT4], (T::NUMERIC, VAR_POP)),
+    row(2720, "var_pop", &[T::INT2], (T::NUMERIC, VAR_POP)),
+    row(2721, "var_pop", &[T::FLOAT4], (T::FLOAT8, VAR_POP)),
+    row(2722, "var_pop", &[T::FLOAT8], (T::FLOAT8, VAR_POP)),
+    row(2723, "var_pop", &[T::NUMERIC], (T::NUMERIC, VAR_POP)),
+    row(2724, "stddev_pop", &[T::INT8], (T::NUMERIC, STDDEV_POP)),
+    row(2725, "stddev_pop", &[T::INT4], (T::NUMERIC, STDDEV_POP)),
+    row(2726, "stddev_pop", &[T::INT2], (T::NUMERIC, STDDEV_POP)),
+    row(2727, "stddev_pop", &[T::FLOAT4], (T::FLOAT8, STDDEV_POP)),
+    row(2728, "stddev_pop", &[T::FLOAT8], (T::FLOAT8, STDDEV_POP)),
+    row(2729, "stddev_pop", &[T::NUMERIC], (T::NUMERIC, STDDEV_POP)),
     row(2803, "count", &[], (T::INT8, F::CountRows)),
     row(3175, "json_agg", &[T::ANYELEMENT], (T::JSON, F::JsonArray)),
     row(3197, "json_object_agg", &[T::ANY, T::ANY], (T::JSON, F::JsonObject)),

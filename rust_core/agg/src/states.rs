@@ -8,6 +8,7 @@ use phantom_types::{Column, Datum, Numeric, Selection, SessionFormat, TypeId, Va
 use crate::lists::List;
 use crate::pieces::Pieces;
 use crate::registry::{Aggregate, Function};
+use crate::squares::Squares;
 use crate::sums::{FloatSum, IntegerSum, LengthSum, NumericSum};
 use crate::vectors::VectorSum;
 
@@ -42,6 +43,7 @@ enum Vectors {
     Floats(Vec<FloatSum>),
     Lengths(Vec<LengthSum>),
     Dimensions(Vec<VectorSum>),
+    Squares(Vec<Squares>),
     Extremes(Vec<Datum>),
     Booleans(Vec<Option<bool>>),
     Bits(Vec<Option<i64>>),
@@ -75,6 +77,7 @@ impl States {
             Function::SumFloats | Function::AverageFloats => Vectors::Floats(Vec::new()),
             Function::SumLengths | Function::AverageLengths => Vectors::Lengths(Vec::new()),
             Function::SumVectors | Function::AverageVectors => Vectors::Dimensions(Vec::new()),
+            Function::Spread(_) => Vectors::Squares(Vec::new()),
             Function::Min | Function::Max => Vectors::Extremes(Vec::new()),
             Function::All | Function::Any => Vectors::Booleans(Vec::new()),
             Function::BitAnd | Function::BitOr | Function::BitXor => Vectors::Bits(Vec::new()),
@@ -116,6 +119,7 @@ impl States {
             Vectors::Floats(states) => states.len(),
             Vectors::Lengths(states) => states.len(),
             Vectors::Dimensions(states) => states.len(),
+            Vectors::Squares(states) => states.len(),
             Vectors::Extremes(states) => states.len(),
             Vectors::Booleans(states) => states.len(),
             Vectors::Bits(states) => states.len(),
@@ -136,6 +140,7 @@ impl States {
             Vectors::Floats(states) => states.resize(groups, FloatSum::default()),
             Vectors::Lengths(states) => states.resize(groups, LengthSum::default()),
             Vectors::Dimensions(states) => states.resize(groups, VectorSum::default()),
+            Vectors::Squares(states) => states.resize(groups, Squares::new(self.ty)),
             Vectors::Extremes(states) => states.resize(groups, Datum::Null),
             Vectors::Booleans(states) => states.resize(groups, None),
             Vectors::Bits(states) => states.resize(groups, None),
@@ -176,6 +181,14 @@ impl States {
                     .add(&values[row], function == Function::AverageVectors)?;
             }
             return Ok(());
+        }
+        if let Vectors::Squares(states) = &mut self.vectors {
+            let mut rows = selection.iter().enumerate().filter(|(_, row)| !column.is_null(*row));
+            return rows.try_for_each(|(at, row)| {
+                resizing(&mut states[groups.at(at)], &mut self.heap_bytes, |it| {
+                    it.add(column.value(row))
+                })
+            });
         }
         let (greater, all) = (function == Function::Max, function == Function::All);
         let heap_bytes = &mut self.heap_bytes;
@@ -292,6 +305,9 @@ impl States {
                 let is_average = self.aggregate.function == Function::AverageVectors;
                 self.heap_bytes += to[group].merge(&from[other_group], is_average)?;
             }
+            (Vectors::Squares(to), Vectors::Squares(from)) => {
+                resizing(&mut to[group], &mut self.heap_bytes, |it| it.merge(&from[other_group]))?;
+            }
             (Vectors::Extremes(to), Vectors::Extremes(from)) => {
                 let from = (&from[other_group]).into();
                 keep_extreme(&mut to[group], from, greater, &mut self.heap_bytes);
@@ -325,10 +341,8 @@ impl States {
                 out.extend_from_slice(&states[group].count.to_le_bytes());
                 out.extend_from_slice(&states[group].sum.to_le_bytes());
             }
-            Vectors::Numerics(states) => {
-                out.extend_from_slice(&states[group].count.to_le_bytes());
-                states[group].sum.write_stored(out);
-            }
+            Vectors::Numerics(states) => states[group].write(out),
+            Vectors::Squares(states) => states[group].write(out),
             Vectors::Floats(states) => states[group].write(out),
             Vectors::Dimensions(states) => states[group].write(out),
             Vectors::Lengths(states) => {
@@ -397,6 +411,10 @@ impl States {
             Vectors::Floats(states) => states[group].finish(average, self.ty),
             Vectors::Lengths(states) => states[group].finish(average),
             Vectors::Dimensions(states) => states[group].finish(average),
+            Vectors::Squares(states) => match self.aggregate.function {
+                Function::Spread(spread) => states[group].finish(spread),
+                other => unreachable!("{other:?} sums no squares"),
+            },
             Vectors::Extremes(states) => Ok(states[group].clone()),
             Vectors::Booleans(states) => Ok(states[group].map_or(Datum::Null, Datum::Bool)),
             Vectors::Bits(states) => Ok(states[group].map_or(Datum::Null, |bits| match self.ty {
@@ -427,6 +445,7 @@ impl States {
             Vectors::Floats(_) => size_of::<FloatSum>(),
             Vectors::Lengths(_) => size_of::<LengthSum>(),
             Vectors::Dimensions(_) => size_of::<VectorSum>(),
+            Vectors::Squares(_) => size_of::<Squares>(),
             Vectors::Extremes(_) => size_of::<Datum>(),
             Vectors::Booleans(_) => size_of::<Option<bool>>(),
             Vectors::Bits(_) => size_of::<Option<i64>>(),
@@ -463,12 +482,8 @@ impl States {
                 states[0].count = reader.i64().map_err(short)?;
                 states[0].sum = i128::from_le_bytes(reader.array().map_err(short)?);
             }
-            Vectors::Numerics(states) => {
-                states[0].count = reader.i64().map_err(short)?;
-                let sum = reader.take(reader.rest().len()).map_err(short)?;
-                states[0].sum =
-                    Numeric::read_stored(sum).ok_or_else(|| corrupt("has a sum that is none"))?;
-            }
+            Vectors::Numerics(states) => states[0] = NumericSum::read(&mut reader)?,
+            Vectors::Squares(states) => states[0].read(&mut reader)?,
             Vectors::Floats(states) => states[0] = FloatSum::read(&mut reader)?,
             Vectors::Dimensions(states) => states[0] = VectorSum::read(&mut reader)?,
             Vectors::Lengths(states) => {
@@ -504,6 +519,18 @@ impl States {
         }
         if reader.is_empty() { Ok(()) } else { Err(corrupt("is followed by more bytes")) }
     }
+}
+
+/// Changes the sums of a group, and adds their growth to `heap_bytes`.
+fn resizing(
+    state: &mut Squares,
+    heap_bytes: &mut usize,
+    change: impl FnOnce(&mut Squares) -> Result<()>,
+) -> Result<()> {
+    let before = state.heap_bytes();
+    change(state)?;
+    *heap_bytes += state.heap_bytes().saturating_sub(before);
+    Ok(())
 }
 
 /// No table has 2^63 rows, so that only wrong bytes add up to more.

@@ -73,6 +73,17 @@ impl NumericSum {
             if average { self.sum.divide(&Numeric::from(self.count))? } else { self.sum.clone() };
         Ok(Datum::Numeric(value))
     }
+
+    pub fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.count.to_le_bytes());
+        self.sum.write_stored(out);
+    }
+
+    pub fn read(reader: &mut Reader<'_>) -> Result<Self> {
+        let count = reader.i64().map_err(short)?;
+        let sum = Numeric::read_stored(reader.take(reader.rest().len()).map_err(short)?);
+        Ok(Self { count, sum: sum.ok_or_else(|| corrupt("has a sum that is none"))? })
+    }
 }
 
 impl FloatSum {
@@ -148,6 +159,6 @@ impl LengthSum {
     }
 }
 
-fn out_of_range(message: &str) -> Error {
+pub(crate) fn out_of_range(message: &str) -> Error {
     Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
 }

@@ -4,6 +4,7 @@ use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
 use phantom_mvcc::Mode;
+use phantom_types::Notification;
 
 use crate::replication::entry::TxnId;
 
@@ -77,4 +78,21 @@ pub fn read_mode(input: &mut Decoder<'_>) -> Read<Mode> {
 
 pub fn read_txn(input: &mut Decoder<'_>) -> Read<TxnId> {
     input.bytes()?.try_into().map_err(|_| DecodeError::message("a transaction's id"))
+}
+
+/// Writes [[channel, payload]..].
+pub fn write_notifications(all: &[Notification], out: &mut Out<'_>) -> Written {
+    out.array(all.len() as u64)?;
+    all.iter().try_for_each(|it| out.array(2)?.str(&it.channel)?.str(&it.payload).map(drop))
+}
+
+/// Reads what `write_notifications` writes.
+pub fn read_notifications(input: &mut Decoder<'_>) -> Read<Vec<Notification>> {
+    list(input, |input| {
+        expect_fields(input, 2)?;
+        let (channel, payload) = (input.str()?, input.str()?);
+        let valid = Notification::new(channel, payload).ok();
+        let valid = valid.filter(|_| !channel.contains('\0') && !payload.contains('\0'));
+        valid.ok_or_else(|| minicbor::decode::Error::message("an invalid notification"))
+    })
 }

@@ -63,6 +63,7 @@ pub const FEATURES: u64 = 1
     | CACHE
     | SEARCH
     | VECTORS
+    | APPLICATION_SQL
     | MEMBERS;
 
 /// Feature bit: heartbeats summarise idle groups.
@@ -105,6 +106,8 @@ const CACHE: u64 = 131_072;
 const SEARCH: u64 = 262_144;
 /// Feature bit: the type `vector`, and its indexes.
 const VECTORS: u64 = 524_288;
+/// Feature bit: writes in WITH, more places for subqueries, generated columns, INCLUDE, and notifications.
+const APPLICATION_SQL: u64 = 2_097_152;
 /// Feature bit: nodes join and leave, and groups change their members.
 pub const MEMBERS: u64 = 32_768;
 
@@ -128,3 +131,5 @@ pub mod runtime;
 mod scripts;
 pub mod session;
 pub mod span;
+
+pub use phantom_types::functions::extensions::set_random_key;

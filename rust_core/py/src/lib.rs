@@ -29,6 +29,8 @@ compile_error!("a wheel is never built with mutants");
 
 #[pymodule]
 fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    let entropy = module.py().import("os")?.call_method1("urandom", (32,))?;
+    phantom_node::set_random_key(entropy.extract()?);
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     module.add("FEATURES", phantom_node::FEATURES)?;
     module.add("CoreError", module.py().get_type::<CoreError>())?;

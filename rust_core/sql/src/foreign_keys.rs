@@ -109,7 +109,7 @@ impl SchemaChange {
                 own.columns.clone_from(&create.columns);
                 own.primary_key.clone_from(&create.primary_key);
                 own.taken.push(create.primary_key_name.clone());
-                for index in &create.indexes {
+                for index in create.indexes.iter().filter(|it| it.is_unique && it.is_plain()) {
                     own.add_unique(
                         &index.keys.iter().map(|key| key.column.as_str()).collect::<Vec<_>>(),
                     );
@@ -188,6 +188,9 @@ impl Own {
             (table.oid, &there)
         };
         let columns = numbers(&self.columns, &key.columns)?;
+        if columns.iter().any(|column| column_of(&self.columns, *column).generated.is_some()) {
+            refuse_writing_actions(key)?;
+        }
         let set_columns = self.columns_set(key, &columns)?;
         let parent_columns = of.referenced(key)?;
         if columns.len() != parent_columns.len() {
@@ -282,6 +285,19 @@ fn check_lifetimes(own: &str, parent: &str) -> Result<()> {
         _ => return Ok(()),
     };
     Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message))
+}
+
+/// Refuses actions that would assign to a generated column.
+fn refuse_writing_actions(key: &NewForeignKey) -> Result<()> {
+    let sets = |action| matches!(action, Referential::SetNull | Referential::SetDefault);
+    let event = match () {
+        () if sets(key.on_update) || key.on_update == Referential::Cascade => "UPDATE",
+        () if sets(key.on_delete) => "DELETE",
+        () => return Ok(()),
+    };
+    let message =
+        format!("invalid ON {event} action for foreign key constraint containing generated column");
+    Err(Error::new(sqlstate::SYNTAX_ERROR, message))
 }
 
 fn number_of(columns: &[Column], name: &str) -> Option<u16> {

@@ -27,8 +27,8 @@ pub struct Need {
 /// What a binder knows of a query that its tree does not say.
 #[derive(Debug, Default)]
 pub struct Seen {
-    /// Whether rows are compared with those of the table that is written, as ON CONFLICT does.
-    pub reads_target: bool,
+    /// The written relations whose rows are compared with new ones, as ON CONFLICT does.
+    pub compared: Vec<u16>,
     /// The relations that views read, with the owners of these.
     pub owners: Map<u16, u32>,
     /// The views.
@@ -84,11 +84,9 @@ pub fn of_lock(lock: &LockTables) -> Vec<Need> {
 
 /// What a query needs.
 pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
-    let mut tables: Map<u16, u16> = Map::new();
+    let compared = seen.compared.iter().map(|relation| (*relation, Right::Select as u16));
+    let mut tables: Map<u16, u16> = compared.collect();
     let mut needs: Vec<Need> = Vec::new();
-    if seen.reads_target {
-        tables.insert(0, Right::Select as u16);
-    }
     add(query, &mut tables, &mut needs);
     needs.retain(|need| !is_part(catalog, need.of));
     needs.extend(seen.views);
@@ -112,10 +110,11 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
         Command::Update { .. } | Command::Enforce(_) => Some(Right::Update),
         Command::Delete => Some(Right::Delete),
     };
+    let target = query.target;
     let mut pending: Vec<&JoinTree> = query.from.iter().collect();
     while let Some(tree) = pending.pop() {
         match tree {
-            JoinTree::Relation(0) if writes.is_some_and(|right| right != Right::Insert) => {}
+            JoinTree::Relation(relation) if writes.is_some() && *relation == target => {}
             JoinTree::Relation(relation) => need(*relation, Right::Select),
             JoinTree::Join { left, right, .. } => pending.extend([&**left, &**right]),
             JoinTree::Derived(_) => {}
@@ -125,16 +124,18 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
         need(lock.relation, Right::Update);
     }
     if let Some(right) = writes {
-        need(0, right);
+        need(target, right);
         if matches!(&query.command, Command::Insert(insert) if insert.update.is_some()) {
-            need(0, Right::Update);
+            need(target, Right::Update);
         }
         // What holds of its rows is looked at for the table, not for who writes it.
         let mut read = 0;
-        query.for_each_expr(&mut |expr| read += columns_of_target(expr));
-        let checked: usize = query.checks.iter().map(|it| columns_of_target(&it.condition)).sum();
+        query.for_each_expr(&mut |expr| read += columns_of(target, expr));
+        let rules = query.checks.iter().map(|it| &it.condition);
+        let rules = rules.chain(query.generated.iter().map(|(_, value)| value));
+        let checked: usize = rules.map(|rule| columns_of(target, rule)).sum();
         if read > checked {
-            need(0, Right::Select);
+            need(target, Right::Select);
         }
     }
     query.for_each_expr(&mut |expr| {
@@ -154,10 +155,12 @@ fn is_part(catalog: &CatalogSnapshot, sequence: u32) -> bool {
     matches!(default, Some(ColumnDefault::Sequence(_, Identity::ByDefault | Identity::Always)))
 }
 
-fn columns_of_target(expr: &Expr) -> usize {
+fn columns_of(target: u16, expr: &Expr) -> usize {
     let mut count = 0;
     expr.any(&mut |expr| {
-        count += usize::from(matches!(expr.kind, ExprKind::Column { relation: 0, .. }));
+        count += usize::from(
+            matches!(expr.kind, ExprKind::Column { relation, .. } if relation == target),
+        );
         false
     });
     count

@@ -168,6 +168,8 @@ pub struct Planned {
     pub has_internal_requests: bool,
     /// Whether it is about other sessions: it may end what they are at, or ask for whom they wait.
     pub signals_sessions: bool,
+    /// Whether it has a form or a function that a release without `APPLICATION_SQL` runs wrongly, or not at all.
+    pub has_application_sql: bool,
     /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
     /// That runs in its place, without reading rows, if it has a distributed plan.
     pub explained: Option<Arc<Planned>>,
@@ -201,6 +203,7 @@ impl Planned {
         calls.count(&query);
         calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
         let Calls { sequences, asks, has_internal_requests, signals_sessions } = calls;
+        let has_application_sql = query.has_application_sql();
         Self {
             query,
             tables,
@@ -212,6 +215,7 @@ impl Planned {
             asks,
             has_internal_requests,
             signals_sessions,
+            has_application_sql,
             explained: None,
         }
     }
@@ -233,6 +237,11 @@ impl Planned {
         Self::new(query, tables)
     }
 
+    /// The tables that it writes, apart from those that foreign keys change.
+    pub fn written_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.query.writes().filter_map(|write| self.tables.get(usize::from(write.target)))
+    }
+
     /// Whether it writes or locks rows: what is returned has to wait for that.
     pub fn takes_locks(&self) -> bool {
         !self.locks.is_empty() || self.query.is_write()
@@ -246,10 +255,9 @@ fn find_blocking(query: &Query, found: &mut bool) {
     query.for_each_query(&mut |inside| find_blocking(inside, found));
 }
 
-/// Whether a query writes a temporary table, which a transaction that only reads may do.
+/// Whether a query writes temporary tables alone, which a transaction that only reads may do.
 fn writes_temporary(planned: &Planned) -> bool {
-    let target = planned.tables.first().filter(|_| planned.query.is_write());
-    target.is_some_and(|table| is_temporary(&table.schema))
+    planned.query.is_write() && planned.written_tables().all(|table| is_temporary(&table.schema))
 }
 
 /// Whether a query calls `setval`.
@@ -362,7 +370,13 @@ pub enum Utility {
         /// Whether they are checked when the transaction commits.
         deferred: bool,
     },
-    /// CHECKPOINT or REINDEX: nodes do by themselves what these ask for. UNLISTEN: nobody listens.
+    /// LISTEN on a channel.
+    Listen(String),
+    /// UNLISTEN of one channel, or of all.
+    Unlisten(Option<String>),
+    /// NOTIFY: the channel and the payload.
+    Notify(String, String),
+    /// CHECKPOINT or REINDEX: nodes do by themselves what these ask for.
     Maintain(&'static str),
     /// VACUUM, which nodes do by themselves, or ANALYZE, or both.
     Vacuum {
@@ -495,7 +509,9 @@ impl Prepared {
     /// Whether its result is rows, be they of no columns (`SELECT FROM t`).
     pub fn returns_rows(&self) -> bool {
         let is_select = match &self.body {
-            Body::Query(planned) => !planned.query.is_write() && !self.is_alter_system(),
+            Body::Query(planned) => {
+                matches!(planned.query.command, Command::Select) && !self.is_alter_system()
+            }
             _ => false,
         };
         is_select || !self.columns.is_empty()
@@ -626,6 +642,9 @@ impl Utility {
             Self::Close(Some(_)) => "CLOSE CURSOR",
             Self::Transaction(verb) => verb.tag(),
             Self::Constraints { .. } => "SET CONSTRAINTS",
+            Self::Listen(_) => "LISTEN",
+            Self::Unlisten(_) => "UNLISTEN",
+            Self::Notify(..) => "NOTIFY",
             Self::Maintain(tag) | Self::Vacuum { tag, .. } => tag,
         }
     }

@@ -56,6 +56,8 @@ pub use registered::{
     Definition, Dictionary, ENUM_IN, EncodedRows, Label, Part, ROLES, Relations, Right, SCHEMAS,
     Securable, Sizes, TEMPORARY, is_temporary, quoted, with_type_names,
 };
-pub use sequences::{SequenceBounds, SequenceNews, SequenceValues, has_used_up_values};
+pub use sequences::{
+    Notification, SequenceBounds, SequenceNews, SequenceValues, has_used_up_values,
+};
 pub use spill::{SpillFile, SpillFiles};
 pub use type_id::{Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, TypeId};

@@ -2,8 +2,9 @@
 //! report to its session.
 
 use std::cell::RefCell;
+use std::sync::Arc;
 
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, Set, sqlstate};
 
 use crate::EvalContext;
 
@@ -24,6 +25,46 @@ pub struct SequenceValues {
     pub end: Option<Error>,
 }
 
+/// A message of NOTIFY.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Notification {
+    /// Its channel.
+    pub channel: Arc<str>,
+    /// Its payload, which may be empty.
+    pub payload: Arc<str>,
+}
+
+impl Notification {
+    /// The limit on the distinct notifications of a transaction, by `size_bytes`.
+    pub const TRANSACTION_BYTES_MAX: usize = 4 << 20;
+
+    /// Checks a channel and a payload against PostgreSQL's limits.
+    ///
+    /// # Errors
+    /// `22023`.
+    pub fn new(channel: &str, payload: &str) -> Result<Self> {
+        let message = match (channel.len(), payload.len()) {
+            (0, _) => "channel name cannot be empty",
+            (64.., _) => "channel name too long",
+            (_, 8_000..) => "payload string too long",
+            _ => return Ok(Self { channel: channel.into(), payload: payload.into() }),
+        };
+        Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+    }
+
+    /// Its size, for limits.
+    pub fn size_bytes(&self) -> usize {
+        size_of::<Self>() + self.channel.len() + self.payload.len()
+    }
+
+    /// The error for exceeding `TRANSACTION_BYTES_MAX`.
+    pub fn too_many() -> Error {
+        let detail = format!("A transaction can send {} MiB.", Self::TRANSACTION_BYTES_MAX >> 20);
+        Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "too many notifications in one transaction")
+            .with_detail(detail)
+    }
+}
+
 /// What an evaluation has done beside its value: to sequences, and to other sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SequenceNews {
@@ -33,12 +74,17 @@ pub struct SequenceNews {
     pub set: Vec<(u32, i64, bool)>,
     /// Sessions whose statements are to end, by their pids; or they themselves, where that is true.
     pub signals: Vec<(u32, bool)>,
+    /// The distinct calls of `pg_notify`, in order.
+    pub notifications: Vec<Notification>,
 }
 
 impl SequenceNews {
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
-        self.drawn.is_empty() && self.set.is_empty() && self.signals.is_empty()
+        self.drawn.is_empty()
+            && self.set.is_empty()
+            && self.signals.is_empty()
+            && self.notifications.is_empty()
     }
 
     fn draw(&mut self, sequence: u32, value: i64) {
@@ -52,6 +98,7 @@ impl SequenceNews {
         later.drawn.into_iter().for_each(|(sequence, value)| self.draw(sequence, value));
         self.set.extend(later.set);
         self.signals.extend(later.signals);
+        self.notifications.extend(later.notifications);
         self
     }
 }
@@ -80,6 +127,8 @@ pub fn has_used_up_values(error: &Error) -> bool {
 pub(crate) struct Sequences {
     values: RefCell<Vec<SequenceValues>>,
     news: RefCell<SequenceNews>,
+    /// The notifications in `news`, and their size.
+    notified: RefCell<(Set<Notification>, usize)>,
 }
 
 impl Sequences {
@@ -138,6 +187,19 @@ impl Sequences {
 
     pub fn signal(&self, pid: u32, ends: bool) {
         self.news.borrow_mut().signals.push((pid, ends));
+    }
+
+    pub fn notify(&self, notification: Notification) -> Result<()> {
+        let (known, bytes) = &mut *self.notified.borrow_mut();
+        if known.insert(notification.clone()) {
+            *bytes += notification.size_bytes();
+            self.news.borrow_mut().notifications.push(notification);
+        }
+        if *bytes > Notification::TRANSACTION_BYTES_MAX {
+            Err(Notification::too_many())
+        } else {
+            Ok(())
+        }
     }
 
     pub fn set(&self, sequence: u32, value: i64, is_called: bool) {

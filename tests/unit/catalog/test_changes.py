@@ -136,11 +136,11 @@ def test_a_table_is_altered_action_by_action() -> None:
     made = alter(["rename_column", "code", "short"], ["add_column", seen, b"\0\0\0\1", False])
     assert [column.name for column in made.columns] == ["n", "short", "seen"]
     assert (made.version, made.columns[2].missing) == (2, b"\0\0\0\1")
-    made = alter(["drop_column", "code", False], ["add_column", seen, None, False])
+    made = alter(["drop_column", "code", False, False], ["add_column", seen, None, False])
     assert [column.is_dropped for column in made.columns] == [False, True, False]
     assert alter(["set_default", "code", "'x'"]).columns[1].default == "'x'"
     remark = Remark("00000", 'column "x" of relation "birds" does not exist, skipping')
-    nothing = ["alter_table", ["birds"], [["drop_column", "x", True]], False]
+    nothing = ["alter_table", ["birds"], [["drop_column", "x", True, False]], False]
     assert decide(nothing, BIRDS) == Decision(remarks=(remark,))
 
 
@@ -148,10 +148,14 @@ def test_a_table_is_altered_action_by_action() -> None:
     ("action", "error", "message"),
     [
         (["rename_column", "x", "y"], UndefinedColumn, 'column "x" does not exist'),
-        (["drop_column", "x", False], UndefinedColumn, 'column "x" of relation "birds" does not'),
+        (
+            ["drop_column", "x", False, False],
+            UndefinedColumn,
+            'column "x" of relation "birds" does not',
+        ),
         (["rename_column", "n", "code"], DuplicateColumn, 'column "code" of relation "birds"'),
         (["add_column", ["n", 20, -1, False], None, False], DuplicateColumn, "already exists"),
-        (["drop_column", "n", False], NotSupported, "DROP COLUMN of a primary key"),
+        (["drop_column", "n", False, False], NotSupported, "DROP COLUMN of a primary key"),
         (["drop_not_null", "n"], InvalidDefinition, 'column "n" is in a primary key'),
     ],
 )
@@ -181,7 +185,7 @@ def test_constraints_come_and_go_with_their_columns() -> None:
     with pytest.raises(DuplicateObject, match='constraint "more" for relation "birds" already'):
         decide(altered, made, numbers=(20_004,))
     assert alter(["drop_constraint", "long", False, False], there=made).checks == made.checks[1:]
-    assert alter(["drop_column", "code", False], there=made).checks == ()
+    assert alter(["drop_column", "code", False, False], there=made).checks == ()
     with pytest.raises(UndefinedObject, match='constraint "short" of relation "birds" does not'):
         alter(["drop_constraint", "short", False, False], there=made)
     with pytest.raises(NotSupported, match="DROP CONSTRAINT of a primary key"):
@@ -232,7 +236,7 @@ def test_indexes_are_parts_of_their_table() -> None:
     ).objects.values()
     assert emptied is not None
     assert [index.storage_id for index in emptied.indexes] == [2, 3]
-    assert alter(["drop_column", "code", False], there=table).indexes == ()
+    assert alter(["drop_column", "code", False, False], there=table).indexes == ()
 
 
 def test_an_index_goes_with_any_column_that_decides_on_its_entries() -> None:
@@ -252,10 +256,10 @@ def test_an_index_goes_with_any_column_that_decides_on_its_entries() -> None:
     # Neither keeps the column unique for others.
     assert not has_key_over(table, [2])
     keyless = replace(table, primary_key=(), primary_key_name="")
-    assert [it.name for it in alter(["drop_column", "n", False], there=keyless).indexes] == [
+    assert [it.name for it in alter(["drop_column", "n", False, False], there=keyless).indexes] == [
         "by_lower"
     ]
-    assert alter(["drop_column", "code", False], there=table).indexes == ()
+    assert alter(["drop_column", "code", False, False], there=table).indexes == ()
 
 
 def test_an_index_goes_by_itself_and_that_of_a_constraint_with_it() -> None:

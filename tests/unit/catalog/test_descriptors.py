@@ -124,7 +124,8 @@ def test_fields_of_a_newer_node_are_passed_over(table: Table, more: list[object]
     # Before more fields, a newer node writes all that this one knows.
     values += [None, [], [], [], [], [], None, None][len(values) - 11 :]
     values[8] = [
-        [*column, *["default", None, None, False][len(column) - 4 :], *more] for column in values[8]
+        [*column, *["default", None, None, False, None][len(column) - 4 :], *more]
+        for column in values[8]
     ]
     unsaid: list[object] = [None, [], [], [], [], [], None, None]
     assert Table.decode(cbor2.dumps([*values, *unsaid[len(values) - 11 :], *more])) == table
@@ -132,8 +133,8 @@ def test_fields_of_a_newer_node_are_passed_over(table: Table, more: list[object]
 
 def test_a_newer_format_is_not_read() -> None:
     values = cbor2.loads(FLIGHTS.encode())
-    with pytest.raises(AssertionError, match="format 7"):
-        Table.decode(cbor2.dumps([7, *values[1:]]))
+    with pytest.raises(AssertionError, match="format 20"):
+        Table.decode(cbor2.dumps([20, *values[1:]]))
 
 
 @given(U32)

@@ -31,6 +31,7 @@ impl NodeCore {
         features: u64,
     ) -> Result<(), BadFrame> {
         self.announcements.on_link(peer);
+        self.relay.on_link(peer);
         self.replication.connected(peer, incarnation, features)
     }
 

@@ -113,6 +113,7 @@ pub struct NodeCore {
     indexes: Indexes,
     vectors: VectorIndexes,
     announcements: carry::Announcements,
+    relay: carry::Relay,
     commits: commit::Commits,
     parts: Parts,
     sessions: Sessions,
@@ -251,6 +252,7 @@ impl NodeCore {
             indexes,
             vectors,
             announcements: carry::Announcements::new(&runtime),
+            relay: carry::Relay::default(),
             commits: commit::Commits::new(parts),
             rendered: runtime.mailbox(),
             collection,
@@ -380,7 +382,7 @@ impl NodeCore {
         let mut moved = self.carry(now);
         let (sessions, mut below) = self.split(now);
         moved |= sessions.turn(&mut below);
-        moved |= self.send_cancels();
+        moved |= self.send_cancels() | self.send_notifications(now);
         for wait in self.sessions.take_catalog_waits() {
             moved = true;
             self.ask_catalog_barrier(now, Purpose::Catalog(wait));

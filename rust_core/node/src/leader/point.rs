@@ -285,11 +285,8 @@ pub fn hidden_keys(
     replica: &mut dyn Replica,
     planned: &Planned,
 ) -> Option<Vec<[u8; 12]>> {
-    let Command::Insert(insert) = &planned.query.command else { return Some(Vec::new()) };
-    if planned.tables.first().is_none_or(|table| !table.primary_key.is_empty()) {
-        return Some(Vec::new());
-    }
-    insert.rows.iter().map(|_| Some(hidden_key(node, replica.tick()?))).collect()
+    let counts = planned.query.writes().map(|write| write.hidden_keys_wanted(&planned.tables));
+    (0..counts.sum::<usize>()).map(|_| Some(hidden_key(node, replica.tick()?))).collect()
 }
 
 impl GroupLeader {

@@ -100,6 +100,7 @@ pub(crate) fn table() -> Table {
         default: None,
         missing: None,
         is_dropped: false,
+        generated: None,
     };
     Table {
         oid: 16_400,

@@ -142,5 +142,6 @@ impl Sessions {
         }
         self.ready.remove(&id);
         self.notify.remove(&id);
+        self.listeners.set(id, false);
     }
 }

@@ -55,6 +55,7 @@ use crate::health::{Profile, Tally};
 use crate::runtime::{Mailbox, Runtime};
 use crate::span::Spans;
 use decisions::routes::Routes;
+use internal_requests::notifications::Listeners;
 use plans::PlanCache;
 use slow::{Slow, Wait};
 use state::{Again, Session};
@@ -145,6 +146,7 @@ pub struct Sessions {
     signals: Vec<(u32, bool)>,
     /// Pending signals for other nodes: node, pid, and whether to terminate.
     far_signals: Vec<(u32, u32, bool)>,
+    listeners: Listeners,
     /// The source of relation sizes.
     sizes: Arc<dyn Sizes>,
     /// The node's start time, in microseconds since 2000-01-01 UTC.
@@ -204,6 +206,7 @@ impl Sessions {
             wakes: Set::new(),
             signals: Vec::new(),
             far_signals: Vec::new(),
+            listeners: Listeners::default(),
             started: None,
             statements: 0,
             slow: Slow::new(0),
@@ -296,6 +299,7 @@ impl Sessions {
     /// Whether the next turn has work to do.
     pub fn has_ready(&self) -> bool {
         !(self.ready.is_empty() && self.catalog_waits.is_empty() && self.signals.is_empty())
+            || self.listeners.has_outgoing()
     }
 
     /// Steps a session until it must wait, or has used up its turn.
@@ -385,6 +389,8 @@ impl Sessions {
                 }
                 self.hand_over(below, id);
             }
+            Request::Listening(listens) => self.listeners.set(id, listens),
+            Request::Notify(notified) => self.publish(id, notified),
             Request::Unlock => self.leave_locks(below, id),
             Request::Login { role, database, by_password } => {
                 self.log_in(below, id, (role, database), by_password);

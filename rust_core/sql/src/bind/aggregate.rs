@@ -25,19 +25,7 @@ impl Binder<'_> {
         shown: &str,
         call: &protobuf::FuncCall,
     ) -> Result<Expr> {
-        if let Some(clause) = self.no_aggregates_in {
-            let message = format!("aggregate functions are not allowed in {clause}");
-            return Err(self.error(sqlstate::GROUPING_ERROR, call.location, message));
-        }
-        if self.inside_aggregate {
-            let message = "aggregate function calls cannot be nested";
-            return Err(self.error(sqlstate::GROUPING_ERROR, call.location, message));
-        }
-        if self.scope.relations.iter().any(|relation| self.working.contains(relation)) {
-            let message =
-                "aggregate functions are not allowed in a recursive query's recursive term";
-            return Err(self.error(INVALID_RECURSION, call.location, message));
-        }
+        self.check_aggregate_place(call.location)?;
         let (arguments, filter) = self.in_aggregate(|binder| binder.aggregate_operands(call))?;
         let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
         let row = self.aggregate_row(name, shown, &types, call)?;
@@ -68,6 +56,24 @@ impl Binder<'_> {
         self.aggregate_reference(aggregate, call.location)
     }
 
+    /// Refuses an aggregate where none may stand.
+    pub(super) fn check_aggregate_place(&self, location: i32) -> Result<()> {
+        if let Some(clause) = self.no_aggregates_in {
+            let message = format!("aggregate functions are not allowed in {clause}");
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        if self.inside_aggregate {
+            let message = "aggregate function calls cannot be nested";
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        if self.scope.relations.iter().any(|relation| self.working.contains(relation)) {
+            let message =
+                "aggregate functions are not allowed in a recursive query's recursive term";
+            return Err(self.error(INVALID_RECURSION, location, message));
+        }
+        Ok(())
+    }
+
     /// Brings arguments to the types that a signature wants; the type of the value.
     pub(super) fn fitted(
         &mut self,
@@ -91,7 +97,11 @@ impl Binder<'_> {
         Ok((coerced, ty))
     }
 
-    fn aggregate_reference(&mut self, aggregate: Aggregate, location: i32) -> Result<Expr> {
+    pub(super) fn aggregate_reference(
+        &mut self,
+        aggregate: Aggregate,
+        location: i32,
+    ) -> Result<Expr> {
         let ty = aggregate.ty;
         let at = self.aggregates.iter().position(|known| *known == aggregate);
         let at = at.unwrap_or_else(|| {
@@ -133,7 +143,10 @@ impl Binder<'_> {
     }
 
     /// Binds a part of an aggregate, in which no other may stand.
-    fn in_aggregate<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub(super) fn in_aggregate<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         self.inside_aggregate = true;
         let bound = bind(self);
         self.inside_aggregate = false;
@@ -206,7 +219,7 @@ impl Binder<'_> {
     }
 
     /// Refuses an aggregate that reads only columns of queries around this one: it would be theirs.
-    fn check_level<'e>(
+    pub(super) fn check_level<'e>(
         &self,
         operands: impl Iterator<Item = &'e Expr>,
         location: i32,

@@ -10,7 +10,7 @@ use pg_query::protobuf::{self, AlterTableType, ConstrType, DropBehavior, ObjectT
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::format;
 
-use super::check::validating;
+use super::check::{table_after, validating};
 use super::column::Constraints;
 use super::key::key_of_rows;
 use super::{Binder, inner, table_options, words};
@@ -168,7 +168,8 @@ impl Binder<'_> {
     ) -> Result<Vec<Action>> {
         match (command.subtype(), inner(command.def.as_deref())) {
             (AlterTableType::AtAddColumn, Some(Node::ColumnDef(definition))) => {
-                let (column, missing, found, sequence) = self.added_column(definition, &of.1)?;
+                let (column, missing, found, sequence) =
+                    self.added_column(definition, of, before)?;
                 let table = self.context.catalog.table(&of.0, &of.1);
                 let is_there = table.is_some_and(|table| table.attnum(&column.name).is_some());
                 let if_not_exists = command.missing_ok;
@@ -233,6 +234,7 @@ impl Binder<'_> {
                 kind @ (AlterTableType::AtSetRelOptions | AlterTableType::AtResetRelOptions),
                 Some(Node::List(list)),
             ) => table_options::actions(&list.items, kind == AlterTableType::AtSetRelOptions),
+            (AlterTableType::AtSetLogged | AlterTableType::AtSetUnLogged, _) => Ok(Vec::new()),
             _ => Ok(vec![self.action(command, of)?]),
         }
     }
@@ -241,7 +243,8 @@ impl Binder<'_> {
         let name = || command.name.clone();
         Ok(match command.subtype() {
             AlterTableType::AtDropColumn => {
-                Action::DropColumn { name: name(), if_exists: command.missing_ok }
+                let cascades = command.behavior() == DropBehavior::DropCascade;
+                Action::DropColumn { name: name(), if_exists: command.missing_ok, cascades }
             }
             AlterTableType::AtColumnDefault => {
                 let table = self.context.catalog.table(&of.0, &of.1);
@@ -284,10 +287,23 @@ impl Binder<'_> {
     }
 
     /// A column that comes to a table that may have rows, and what those have in it.
-    fn added_column(&mut self, definition: &protobuf::ColumnDef, table: &str) -> Result<Added> {
+    fn added_column(
+        &mut self,
+        definition: &protobuf::ColumnDef,
+        (schema, table): &TableName,
+        before: &[Action],
+    ) -> Result<Added> {
         let mut found = Constraints::default();
         let defined = self.column_definition(definition, table, &mut found)?;
-        let (column, sequence) = (defined.column, defined.sequence);
+        let (mut column, sequence) = (defined.column, defined.sequence);
+        if let (Some(node), Some(old)) =
+            (&defined.generation, self.context.catalog.table(schema, table))
+        {
+            let mut new = table_after(old, before);
+            new.columns.push(column.clone());
+            let formula = self.generation(&Arc::new(new), &column, node);
+            column.generated = Some(formula.map_err(|error| error.with_position(0))?);
+        }
         let Some(ColumnDefault::Expression(text)) = &column.default else {
             return Ok((column, None, found, sequence));
         };

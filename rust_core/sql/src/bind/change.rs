@@ -5,30 +5,38 @@ use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 
-use super::select::result_column;
-use super::{Binder, Bound, BoundStatement, inner, words};
+use super::nested::Selected;
+use super::{Binder, generated, inner, words};
 use crate::bound::{Command, Dependent, Expr, JoinTree, Query, Relation, Target};
 use crate::catalog::{ColumnDefault, Identity, Referential, Table};
 use crate::execute::foreign::Concerns;
 
 impl Binder<'_> {
-    pub(super) fn update_statement(
-        &mut self,
-        update: &protobuf::UpdateStmt,
-    ) -> Result<BoundStatement> {
+    /// Binds an INSERT, UPDATE or DELETE, which may stand in WITH.
+    pub(super) fn write(&mut self, node: &Node) -> Result<Selected> {
+        match node {
+            Node::InsertStmt(insert) => self.insert_statement(insert),
+            Node::UpdateStmt(update) => self.update_statement(update),
+            Node::DeleteStmt(delete) => self.delete_statement(delete),
+            other => Err(Error::unsupported(words::of(Some(other)))),
+        }
+    }
+
+    fn update_statement(&mut self, update: &protobuf::UpdateStmt) -> Result<Selected> {
         let range = update.relation.as_ref().expect("UPDATE names a table");
         let table = self.range_variable(range)?;
-        let (_, scope) = self.table_scope(table.clone(), range)?;
+        let (target, scope) = self.table_scope(table.clone(), range)?;
         let with = self.with_clause(update.with_clause.as_ref())?;
-        let mut from = vec![JoinTree::Relation(0)];
+        let mut from = vec![JoinTree::Relation(target)];
         from.extend(self.bind_from(&update.from_clause)?);
         self.scope = scope.beside(std::mem::take(&mut self.scope))?;
         // PostgreSQL binds SET last, and all of its values before it brings one to its column.
         let filter = self.write_filter(update.where_clause.as_deref())?;
         let targets = self.returning(update.returning_clause.as_ref())?;
         let assignments = self.set_clause(&update.target_list, &table)?;
-        let query = Query { with, filter, ..Query::select(from, targets) };
-        self.write_query(Command::Update { assignments }, query)
+        let command = Command::Update { assignments };
+        let query = Query { command, target, with, filter, ..Query::select(from, targets) };
+        self.write_query(&table, query)
     }
 
     /// The new values of columns.
@@ -51,8 +59,12 @@ impl Binder<'_> {
         let mut assignments: Vec<(u16, Expr)> = Vec::with_capacity(values.len());
         for (target, value) in values {
             let attnum = self.target_column(target, table)?;
-            let default = table.column(attnum).and_then(|column| column.default.as_ref());
-            if let Some(ColumnDefault::Sequence(_, Identity::Always)) = default
+            let column = table.column(attnum).expect("it was just found");
+            if column.generated.is_some() && value.is_some() {
+                let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
+                return Err(generated::not_writable(message, column));
+            }
+            if let Some(ColumnDefault::Sequence(_, Identity::Always)) = column.default
                 && value.is_some()
             {
                 let name = &target.name;
@@ -67,6 +79,7 @@ impl Binder<'_> {
             }
             assignments.push((attnum, self.assignment(value, table, attnum)?));
         }
+        generated::add_affected(&mut assignments, table);
         Ok(assignments)
     }
 
@@ -92,21 +105,19 @@ impl Binder<'_> {
         }
     }
 
-    pub(super) fn delete_statement(
-        &mut self,
-        delete: &protobuf::DeleteStmt,
-    ) -> Result<BoundStatement> {
+    fn delete_statement(&mut self, delete: &protobuf::DeleteStmt) -> Result<Selected> {
         let range = delete.relation.as_ref().expect("DELETE names a table");
         let table = self.range_variable(range)?;
-        let (_, scope) = self.table_scope(table, range)?;
+        let (target, scope) = self.table_scope(table.clone(), range)?;
         let with = self.with_clause(delete.with_clause.as_ref())?;
-        let mut from = vec![JoinTree::Relation(0)];
+        let mut from = vec![JoinTree::Relation(target)];
         from.extend(self.bind_from(&delete.using_clause)?);
         self.scope = scope.beside(std::mem::take(&mut self.scope))?;
         let filter = self.write_filter(delete.where_clause.as_deref())?;
         let targets = self.returning(delete.returning_clause.as_ref())?;
-        let query = Query { with, filter, ..Query::select(from, targets) };
-        self.write_query(Command::Delete, query)
+        let command = Command::Delete;
+        let query = Query { command, target, with, filter, ..Query::select(from, targets) };
+        self.write_query(&table, query)
     }
 
     pub(super) fn write_filter(&mut self, node: Option<&protobuf::Node>) -> Result<Option<Expr>> {
@@ -131,26 +142,27 @@ impl Binder<'_> {
         let targets = self.target_list(&clause.exprs);
         self.no_aggregates_in = None;
         let mut targets = targets?;
-        // It is over the new row, which is there only once all rows are known.
-        if targets.iter().any(|target| target.expr.has_subquery()) {
-            return Err(Error::unsupported("a subquery in RETURNING"));
-        }
         self.settle_targets(&mut targets)?;
         Ok(targets)
     }
 
-    /// Adds the tables that foreign keys connect with the one that a command writes: those of its parents, and
-    /// if others refer to what it changes, all that may change with it.
-    fn connect(&mut self, command: &Command) {
+    /// Adds the tables that foreign keys connect with those that a statement writes: their parents, and if
+    /// others refer to what it changes, all that may change with them.
+    pub(super) fn connect(&mut self, query: &Query) {
         let catalog = self.context.catalog;
-        let target = self.relations.first().and_then(|first| catalog.table_by_oid(first.table));
-        let Some(target) = target else { return };
-        let concerns = Concerns::of(target, command);
+        let target = |write: &Query| {
+            let table =
+                catalog.table_by_oid(self.relations.get(usize::from(write.target))?.table)?;
+            Some((table, Concerns::of(table, &write.command)))
+        };
+        let targets: Vec<_> = query.writes().filter_map(target).collect();
         let mut found: Set<u32> = Set::new();
-        if concerns.parents {
-            found.extend(target.foreign_keys.iter().map(|key| key.parent));
+        for (table, _) in targets.iter().filter(|(_, concerns)| concerns.parents) {
+            found.extend(table.foreign_keys.iter().map(|key| key.parent));
         }
-        let mut next = if concerns.children { vec![target.oid] } else { Vec::new() };
+        let has_children = targets.iter().any(|(_, concerns)| concerns.children);
+        let mut next: Vec<u32> =
+            targets.iter().filter(|_| has_children).map(|it| it.0.oid).collect();
         let mut seen: Set<u32> = next.iter().copied().collect();
         while let Some(table) = next.pop().and_then(|oid| catalog.table_by_oid(oid)) {
             found.insert(table.oid);
@@ -167,14 +179,14 @@ impl Binder<'_> {
         let catalog = self.context.catalog;
         let table = |relation: &Relation| catalog.table_by_oid(relation.table).cloned();
         let tables: Vec<Arc<Table>> = query.relations.iter().filter_map(table).collect();
-        let is_told = |target: &Arc<Table>| Concerns::of(target, &query.command).children;
-        if !query.is_write() || !tables.first().is_some_and(is_told) {
+        if !Concerns::of_statement(query, &tables).children {
             return Ok(Vec::new());
         }
         let sets = |how| matches!(how, Referential::SetNull | Referential::SetDefault);
         let keys = || tables.iter().flat_map(|table| &table.foreign_keys);
         // Rows that only go change nothing but what is set then.
-        let updates = query.command != Command::Delete || keys().any(|key| sets(key.on_delete));
+        let updates = query.writes().any(|write| write.command != Command::Delete)
+            || keys().any(|key| sets(key.on_delete));
         let mut dependents = Vec::new();
         for table in &tables {
             let changes = table.foreign_keys.iter().filter(|key| {
@@ -195,6 +207,7 @@ impl Binder<'_> {
             let mut dependent = Dependent { table: table.oid, ..Dependent::default() };
             if is_changed {
                 dependent.checks = self.checks_of(table)?;
+                dependent.generated = self.generated_of(table)?;
             }
             for column in columns {
                 let value = self.column_default(table, column).map_err(|it| it.with_position(0))?;
@@ -203,7 +216,7 @@ impl Binder<'_> {
             for check in &mut dependent.checks {
                 check.condition = self.settled(check.condition.clone())?.0;
             }
-            for (_, value) in &mut dependent.defaults {
+            for (_, value) in dependent.defaults.iter_mut().chain(&mut dependent.generated) {
                 *value = self.settled(value.clone())?.0;
             }
             if dependent != (Dependent { table: table.oid, ..Dependent::default() }) {
@@ -213,13 +226,9 @@ impl Binder<'_> {
         Ok(dependents)
     }
 
-    /// A write, given its command and the query of the rows that it is over.
-    pub(super) fn write_query(
-        &mut self,
-        mut command: Command,
-        mut query: Query,
-    ) -> Result<BoundStatement> {
-        match &mut command {
+    /// Completes a write into a table.
+    pub(super) fn write_query(&mut self, table: &Arc<Table>, mut query: Query) -> Result<Selected> {
+        match &mut query.command {
             Command::Select
             | Command::Delete
             | Command::Enforce(_)
@@ -236,16 +245,14 @@ impl Binder<'_> {
                 self.assign_each(assignments.iter_mut().map(|(_, value)| value))?;
             }
         }
-        if matches!(command, Command::Insert(_) | Command::Update { .. }) {
-            query.checks = self.checks()?;
+        if matches!(query.command, Command::Insert(_) | Command::Update { .. }) {
+            query.checks = self.checks_of(table)?;
+            query.generated = self.generated_of(table)?;
         }
         self.assign_joins(&mut query.from)?;
         self.assign_each(&mut query.filter)?;
         let collations = self.assign_targets(&mut query.targets, (&[], false), &mut [])?;
         let columns = Self::shown_columns(&query.targets, &collations);
-        self.connect(&command);
-        query.relations = std::mem::take(&mut self.relations);
-        query.command = command;
-        Ok((Bound::Query(Box::new(query)), columns.into_iter().map(result_column).collect()))
+        Ok(Selected { query, columns })
     }
 }

@@ -107,7 +107,15 @@ impl Binder<'_> {
         table: &Arc<Table>,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let range = Range::of_table(&table.name, Arc::clone(table));
+        self.over_range(Range::of_table(&table.name, Arc::clone(table)), bind)
+    }
+
+    /// The same for a table under the name that a statement gives it.
+    pub(super) fn over_range<T>(
+        &mut self,
+        range: Range,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
         let scope = std::mem::replace(&mut self.scope, Scope::of(0, &range, false));
         let range = self.ranges.insert(0, range);
         let outer = std::mem::take(&mut self.outer);
@@ -127,12 +135,6 @@ impl Binder<'_> {
         self.check_condition(table, &value).map_err(|error| error.with_position(0))
     }
 
-    /// What is not false of any row that a statement writes into relation 0.
-    pub(super) fn checks(&mut self) -> Result<Vec<Checked>> {
-        let table = self.ranges.get(&0).and_then(|range| range.table.clone());
-        table.map_or_else(|| Ok(Vec::new()), |table| self.checks_of(&table))
-    }
-
     /// What is not false of any row of a table, in the order in which PostgreSQL looks at it.
     pub(super) fn checks_of(&mut self, table: &Arc<Table>) -> Result<Vec<Checked>> {
         let mut checks: Vec<&Check> = table.checks.iter().collect();
@@ -142,7 +144,10 @@ impl Binder<'_> {
             let condition = self.bound_check(table, check)?;
             conditions.push(Checked { name: check.name.clone(), condition });
         }
-        self.assign_each(conditions.iter_mut().map(|check| &mut check.condition))?;
+        if !conditions.is_empty() {
+            let exprs = conditions.iter_mut().map(|check| &mut check.condition);
+            self.over_table(table, |binder| binder.assign_each(exprs))?;
+        }
         Ok(conditions)
     }
 }
@@ -180,24 +185,7 @@ impl Binder<'_> {
             let missing = Error::new(sqlstate::UNDEFINED_TABLE, message);
             return if if_exists { Ok(Vec::new()) } else { Err(missing) };
         };
-        let mut table = Table::clone(table);
-        for action in &*actions {
-            match action {
-                Action::AddColumn { column, .. } if table.attnum(&column.name).is_none() => {
-                    table.columns.push(column.clone());
-                }
-                Action::DropColumn { name, .. } => {
-                    let mut columns = table.columns.iter_mut();
-                    if let Some(column) = columns.find(|column| column.name == *name) {
-                        column.is_dropped = true;
-                    }
-                }
-                Action::DropConstraint { name, .. } => {
-                    table.checks.retain(|check| check.name != *name);
-                }
-                _ => {}
-            }
-        }
+        let table = table_after(table, actions);
         // PostgreSQL has no places for these.
         let checks = self.new_checks(&table, constraints).map_err(|it| it.with_position(0))?;
         let proven = checks.iter().filter(|check| !check.is_unproven);
@@ -205,6 +193,35 @@ impl Binder<'_> {
         actions.extend(checks.into_iter().map(Action::AddCheck));
         Ok(steps)
     }
+}
+
+/// A table with the columns and CHECK constraints that some actions leave it.
+pub(super) fn table_after(table: &Table, actions: &[Action]) -> Table {
+    let mut table = table.clone();
+    for action in actions {
+        match action {
+            Action::AddColumn { column, .. } if table.attnum(&column.name).is_none() => {
+                table.columns.push(column.clone());
+            }
+            Action::DropColumn { name, .. } => {
+                let mut columns = table.columns.iter_mut();
+                if let Some(column) = columns.find(|column| column.name == *name) {
+                    column.is_dropped = true;
+                }
+            }
+            Action::SetType(new) => {
+                for column in table.columns.iter_mut().filter(|it| it.name == new.column) {
+                    (column.ty, column.typmod, column.collation) =
+                        (new.ty, new.typmod, new.collation);
+                }
+            }
+            Action::DropConstraint { name, .. } => {
+                table.checks.retain(|check| check.name != *name);
+            }
+            _ => {}
+        }
+    }
+    table
 }
 
 /// What looks for rows that are against CHECK constraints which ALTER TABLE validates.

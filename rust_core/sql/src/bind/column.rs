@@ -8,11 +8,12 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::collation::is_collatable;
 use super::ddl::refuse_key_options;
 use super::names::SYSTEM_COLUMNS;
-use super::{Binder, inner, strings_of, words};
+use super::{Binder, generated, inner, strings_of, words};
 use crate::catalog::{Column, ColumnDefault, Deferral, Identity, Sequence};
 use crate::foreign_keys::NewForeignKey;
 
 /// A PRIMARY KEY or UNIQUE constraint.
+#[derive(Default)]
 pub(super) struct Key {
     pub columns: Vec<String>,
     /// Its name, if it was said.
@@ -53,6 +54,8 @@ pub(super) struct Defined {
     pub column: Column,
     /// The sequence that is made with it.
     pub sequence: Option<(Identity, Sequence)>,
+    /// The expression of a generated column, which is bound once all columns are known.
+    pub generation: Option<Node>,
     /// Whether it was said that it takes NULL.
     takes_null: bool,
 }
@@ -83,6 +86,7 @@ impl Binder<'_> {
         let mut defined = Defined {
             column: Column { typmod, not_null, ..Column::new(name, ty) },
             sequence: serial.map(|ty| (Identity::Serial, Sequence::of(ty))),
+            generation: None,
             takes_null: false,
         };
         if let Some(collate) = &definition.coll_clause {
@@ -134,6 +138,7 @@ impl Binder<'_> {
         table: &str,
         found: &mut Constraints,
     ) -> Result<()> {
+        self.refuse_second_source(constraint, defined, table)?;
         let column = &mut defined.column;
         let location = constraint.location;
         match constraint.contype() {
@@ -160,14 +165,14 @@ impl Binder<'_> {
                 let columns = vec![column.name.clone()];
                 found.foreign_keys.push(self.foreign_key(constraint, columns)?);
             }
-            ConstrType::ConstrDefault | ConstrType::ConstrIdentity
-                if column.default.is_some() || defined.sequence.is_some() =>
-            {
-                let message = format!(
-                    "multiple default values specified for column \"{}\" of table \"{table}\"",
-                    column.name
-                );
-                return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
+            ConstrType::ConstrGenerated if constraint.generated_kind == "s" => {
+                defined.generation = inner(constraint.raw_expr.as_deref()).cloned();
+                column.generated = Some(generated::UNBOUND);
+            }
+            ConstrType::ConstrGenerated => {
+                return Err(self
+                    .unsupported(location, "a virtual generated column")
+                    .with_hint("Add STORED."));
             }
             ConstrType::ConstrDefault => {
                 let value = inner(constraint.raw_expr.as_deref()).expect("DEFAULT has a value");
@@ -190,6 +195,37 @@ impl Binder<'_> {
             other => return Err(self.unsupported(location, words::constraint(other))),
         }
         Ok(())
+    }
+
+    /// A column has at most one of a default, an identity and a generation expression.
+    fn refuse_second_source(
+        &self,
+        constraint: &protobuf::Constraint,
+        defined: &Defined,
+        table: &str,
+    ) -> Result<()> {
+        use ConstrType::{ConstrDefault, ConstrGenerated, ConstrIdentity};
+        let first = match defined.sequence {
+            Some((Identity::ByDefault | Identity::Always, _)) => ConstrIdentity,
+            Some(_) => ConstrDefault,
+            None if defined.column.default.is_some() => ConstrDefault,
+            None if defined.generation.is_some() => ConstrGenerated,
+            None => return Ok(()),
+        };
+        let what = match (first, constraint.contype()) {
+            (ConstrGenerated, ConstrGenerated) => "multiple generation clauses",
+            (ConstrGenerated, ConstrDefault) | (ConstrDefault, ConstrGenerated) => {
+                "both default and generation expression"
+            }
+            (ConstrGenerated, ConstrIdentity) | (ConstrIdentity, ConstrGenerated) => {
+                "both identity and generation expression"
+            }
+            (_, ConstrDefault | ConstrIdentity) => "multiple default values",
+            _ => return Ok(()),
+        };
+        let name = &defined.column.name;
+        let message = format!("{what} specified for column \"{name}\" of table \"{table}\"");
+        Err(self.error(sqlstate::SYNTAX_ERROR, constraint.location, message))
     }
 }
 

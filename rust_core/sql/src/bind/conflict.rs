@@ -28,7 +28,7 @@ impl Binder<'_> {
     pub(super) fn on_conflict(
         &mut self,
         clause: &protobuf::OnConflictClause,
-        table: &Arc<Table>,
+        (target, table): (u16, &Arc<Table>),
     ) -> Result<Conflicts> {
         let updates = clause.action() == OnConflictAction::OnconflictUpdate;
         if updates && clause.infer.is_none() {
@@ -38,8 +38,14 @@ impl Binder<'_> {
                 .error(sqlstate::SYNTAX_ERROR, clause.location, message)
                 .with_hint("For example, ON CONFLICT (column_name)."));
         }
-        self.seen.reads_target |= clause.infer.is_some();
-        let arbiters = self.arbiters(clause, table)?;
+        self.seen.compared.extend(clause.infer.as_ref().map(|_| target));
+        let arbiters = match self.ranges.get(&target).cloned() {
+            // Index expressions are compared as expressions over relation 0.
+            Some(range) if target != 0 => {
+                self.over_range(range, |it| it.arbiters(clause, table))?
+            }
+            _ => self.arbiters(clause, table)?,
+        };
         if !updates {
             return Ok(Conflicts { is_skipped: true, arbiters, update: None });
         }
@@ -53,10 +59,6 @@ impl Binder<'_> {
         let filter = self.write_filter(clause.where_clause.as_deref())?;
         let assignments = self.set_clause(&clause.target_list, table)?;
         self.scope = of_table;
-        let mut exprs = assignments.iter().map(|(_, value)| value).chain(&filter);
-        if exprs.any(Expr::has_subquery) {
-            return Err(self.unsupported(clause.location, "a subquery in ON CONFLICT DO UPDATE"));
-        }
         let update = Some(Upsert { excluded, assignments, filter });
         Ok(Conflicts { is_skipped: false, arbiters, update })
     }

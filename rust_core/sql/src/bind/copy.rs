@@ -57,7 +57,7 @@ impl Binder<'_> {
                         );
                         Error::new(sqlstate::UNDEFINED_COLUMN, message)
                     })?;
-                    let ty = table.column(attnum).expect("it was just found").ty;
+                    let ty = copied_type(table.column(attnum).expect("it was just found"))?;
                     if columns.iter().any(|(known, _)| known == name) {
                         let message = format!("column \"{name}\" specified more than once");
                         return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
@@ -65,7 +65,7 @@ impl Binder<'_> {
                     columns.push((name.to_owned(), ty));
                 }
                 if copy.attlist.is_empty() {
-                    let there = table.columns.iter().filter(|column| !column.is_dropped);
+                    let there = table.columns.iter().filter(|column| column.is_writable());
                     columns.extend(there.map(|column| (column.name.clone(), column.ty)));
                 }
                 let name = (table.schema.clone(), table.name.clone());
@@ -202,4 +202,14 @@ impl Binder<'_> {
             }
         })
     }
+}
+
+/// The type of a column that COPY names.
+fn copied_type(column: &crate::catalog::Column) -> Result<phantom_types::TypeId> {
+    if column.generated.is_none() {
+        return Ok(column.ty);
+    }
+    let message = format!("column \"{}\" is a generated column", column.name);
+    Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message)
+        .with_detail("Generated columns cannot be used in COPY."))
 }

@@ -2,13 +2,14 @@
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, DropBehavior, ObjectType};
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::TypeId;
 
 use super::column::{Constraints, Key};
 use super::temporary::on_commit;
 use super::{Binder, inner, string_of, strings_of, table_options, words};
-use crate::catalog::{Column, Deferral, Referential};
+use crate::catalog::{Column, Deferral, Identity, Referential, Sequence};
 use crate::foreign_keys::NewForeignKey;
 use crate::parse;
 use crate::schema::{
@@ -24,7 +25,7 @@ const KEY_COLUMNS_MAX: usize = 32;
 impl Binder<'_> {
     pub(super) fn create_table(&mut self, create: &protobuf::CreateStmt) -> Result<Body> {
         let range = create.relation.as_ref().expect("CREATE TABLE names a table");
-        refuse_absent_options(create, range)?;
+        refuse_absent_options(create)?;
         let schema = self.creation_schema(range)?;
         let on_commit = on_commit(create.oncommit(), &schema)?;
         let (prefixes, search_mapping) = table_options::of_new_table(&create.options)?;
@@ -42,24 +43,31 @@ impl Binder<'_> {
             on_commit,
             prefixes,
             search_mapping,
+            like: Vec::new(),
+            comments: Vec::new(),
             position: parse::position_of(self.text, range.location),
         };
+        self.table_elements(&mut table, &create.table_elts)?;
+        Ok(Body::Schema(SchemaChange::CreateTable(table)))
+    }
+
+    /// Adds the columns, constraints and LIKE clauses of a new table.
+    fn table_elements(
+        &mut self,
+        table: &mut CreateTable,
+        elements: &[protobuf::Node],
+    ) -> Result<()> {
         let mut found = Constraints::default();
-        for element in &create.table_elts {
+        let (mut generations, mut copies) = (Vec::new(), Vec::new());
+        for element in elements {
             match inner(Some(element)) {
                 Some(Node::ColumnDef(definition)) => {
                     let defined = self.column_definition(definition, &table.name.1, &mut found)?;
-                    let column = defined.column;
-                    if table.columns.iter().any(|known| known.name == column.name) {
-                        let message =
-                            format!("column \"{}\" specified more than once", column.name);
-                        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
-                    }
-                    table.columns.push(column);
-                    if let Some((identity, sequence)) = defined.sequence {
-                        let column = u16::try_from(table.columns.len()).unwrap_or(u16::MAX);
-                        table.sequences.push(OwnSequence { column, identity, sequence });
-                    }
+                    generations.extend(defined.generation.map(|node| (table.columns.len(), node)));
+                    add_column(table, defined.column, defined.sequence)?;
+                }
+                Some(Node::TableLikeClause(like)) => {
+                    copies.push(self.like(like, table, &mut found)?)
                 }
                 Some(Node::Constraint(constraint))
                     if constraint.contype() == ConstrType::ConstrCheck =>
@@ -75,18 +83,19 @@ impl Binder<'_> {
                 absent => return Err(Error::unsupported(words::of(absent))),
             }
         }
-        if table.columns.len() > COLUMNS_MAX {
-            let message = format!("tables can have at most {COLUMNS_MAX} columns");
-            return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
+        let described = Arc::new(table.described());
+        for (at, node) in generations {
+            let column = table.columns.get_mut(at).expect("it was added above");
+            column.generated = Some(self.generation(&described, column, &node)?);
         }
         let (primary, unique) = found.keys.into_iter().partition(|key| key.is_primary);
         table.foreign_keys = found.foreign_keys;
         table.foreign_keys.iter_mut().for_each(|key| key.is_unproven = false);
-        self.primary_key(&mut table, primary)?;
-        self.unique_keys(&mut table, unique)?;
-        table.checks = self.new_checks(&table.described(), &found.checks)?;
-        refuse_check_named_like_key(&table)?;
-        Ok(Body::Schema(SchemaChange::CreateTable(table)))
+        self.primary_key(table, primary)?;
+        self.unique_keys(table, unique)?;
+        table.checks = self.new_checks(&described, &found.checks)?;
+        copies.iter().try_for_each(|copy| copy.add_rules(table))?;
+        refuse_check_named_like_key(table)
     }
 
     pub(super) fn creation_schema(&self, range: &protobuf::RangeVar) -> Result<String> {
@@ -269,6 +278,31 @@ impl Binder<'_> {
     }
 }
 
+/// Appends a column to a new table, with the sequence that it draws from.
+///
+/// # Errors
+/// `42701` for a name that is taken, `54011` for one column too many.
+pub(super) fn add_column(
+    table: &mut CreateTable,
+    column: Column,
+    sequence: Option<(Identity, Sequence)>,
+) -> Result<()> {
+    if table.columns.len() >= COLUMNS_MAX {
+        let message = format!("tables can have at most {COLUMNS_MAX} columns");
+        return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
+    }
+    if table.columns.iter().any(|known| known.name == column.name) {
+        let message = format!("column \"{}\" specified more than once", column.name);
+        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+    }
+    table.columns.push(column);
+    if let Some((identity, sequence)) = sequence {
+        let column = u16::try_from(table.columns.len()).expect("COLUMNS_MAX fits");
+        table.sequences.push(OwnSequence { column, identity, sequence });
+    }
+    Ok(())
+}
+
 /// # Errors
 /// `54011` for more columns than an index has.
 pub(super) fn check_width(columns: usize) -> Result<()> {
@@ -300,12 +334,9 @@ fn other_database(names: &[&str]) -> Error {
     Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
 }
 
-pub(super) fn refuse_absent_options(
-    create: &protobuf::CreateStmt,
-    range: &protobuf::RangeVar,
-) -> Result<()> {
-    let absent = match range.relpersistence.as_str() {
-        "u" => "CREATE UNLOGGED TABLE",
+/// UNLOGGED is accepted and ignored: every write is replicated.
+pub(super) fn refuse_absent_options(create: &protobuf::CreateStmt) -> Result<()> {
+    let absent = match create {
         _ if create.partbound.is_some() => "PARTITION OF",
         _ if create.partspec.is_some() => "PARTITION BY",
         _ if !create.inh_relations.is_empty() => "INHERITS",

@@ -117,16 +117,21 @@ impl Binder<'_> {
             return Err(self.located(location, refused("subquery")));
         }
         if !can_coerce(bound.ty, column.ty, Context::Assignment) {
-            let message = format!(
-                "column \"{}\" is of type {} but default expression is of type {}",
-                column.name,
-                self.called(column.ty),
-                self.called(bound.ty)
-            );
-            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message)
-                .with_hint("You will need to rewrite or cast the expression."));
+            return Err(self.wrong_default_type(column, bound.ty));
         }
         self.coerce(bound, column.ty, column.typmod, Context::Assignment, location)
+    }
+
+    /// The error for a default or a generation expression of a type that its column does not take.
+    pub(super) fn wrong_default_type(&self, column: &Column, ty: TypeId) -> Error {
+        let message = format!(
+            "column \"{}\" is of type {} but default expression is of type {}",
+            column.name,
+            self.called(column.ty),
+            self.called(ty)
+        );
+        Error::new(sqlstate::DATATYPE_MISMATCH, message)
+            .with_hint("You will need to rewrite or cast the expression.")
     }
 }
 

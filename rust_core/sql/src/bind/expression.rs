@@ -29,6 +29,7 @@ impl Binder<'_> {
             Node::BoolExpr(expr) => self.bool_expression(expr),
             Node::TypeCast(cast) => self.type_cast(cast),
             Node::FuncCall(call) => self.function_call(call),
+            Node::GroupingFunc(call) => self.grouping_call(call),
             Node::NullTest(test) => self.null_test(test),
             Node::BooleanTest(test) => self.boolean_test(test),
             Node::CaseExpr(case) => self.without_sets("CASE", |binder| binder.case(case)),
@@ -68,7 +69,10 @@ impl Binder<'_> {
     /// Whether what is bound is kept with a table, and is about one row of it alone.
     fn is_kept(&self) -> bool {
         let clause = self.no_aggregates_in;
-        clause.is_some_and(|it| [check::WHERE, index::EXPRESSIONS, index::PREDICATES].contains(&it))
+        clause.is_some_and(|it| {
+            [check::WHERE, index::EXPRESSIONS, index::PREDICATES, super::generated::CLAUSE]
+                .contains(&it)
+        })
     }
 
     /// Binds a child that the grammar always gives.

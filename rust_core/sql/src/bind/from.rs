@@ -182,8 +182,6 @@ impl Binder<'_> {
         if kind != JoinKind::Inner {
             self.check_looking_back(join.jointype(), &left, &right)?;
         }
-        let lacking = if is_right { &left_scope } else { &right_scope };
-        let lacking = lacking.relations.clone();
         let merged = if join.is_natural {
             let names = left_scope.visible.iter().map(|visible| visible.name.clone());
             names.filter(|name| right_scope.visible.iter().any(|v| v.name == *name)).collect()
@@ -199,9 +197,6 @@ impl Binder<'_> {
         } else {
             self.merge(join.jointype(), &merged, (left_scope, right_scope))?
         };
-        if kind != JoinKind::Inner {
-            check_queries(kind, on.as_ref(), &lacking)?;
-        }
         // A right join is a left one with its sides exchanged; the scope has their order.
         let (left, right) = if is_right { (right, left) } else { (left, right) };
         let tree = JoinTree::Join { kind, left: Box::new(left), right: Box::new(right), on };
@@ -298,24 +293,6 @@ impl Binder<'_> {
         }
         self.coerce(value, ty, NO_TYPMOD, Context::Implicit, -1)
     }
-}
-
-/// Refuses queries in ON of an outer join, but where they read only the side that may lack.
-fn check_queries(kind: JoinKind, on: Option<&Expr>, lacking: &[u16]) -> Result<()> {
-    let Some(on) = on else { return Ok(()) };
-    let conditions = match &on.kind {
-        ExprKind::And(of) => of.as_slice(),
-        _ => std::slice::from_ref(on),
-    };
-    let is_of_others = |expr: &Expr| match expr.kind {
-        ExprKind::Column { relation, .. } => !lacking.contains(&relation),
-        _ => false,
-    };
-    let mut nested = conditions.iter().filter(|condition| condition.has_subquery());
-    if nested.any(|condition| kind == JoinKind::Full || condition.any(&mut |e| is_of_others(e))) {
-        return Err(Error::unsupported("a subquery in ON of an outer join"));
-    }
-    Ok(())
 }
 
 /// The column of one side that USING names.

@@ -8,6 +8,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 use super::coerce::{Context, casts_without_function};
 use super::names::qualified;
 use super::operator::{Unresolved, choose};
+use super::percentile::is_percentile;
 use super::polymorphic::resolve;
 use super::rows::set_named;
 use super::{Binder, builtin, foreign, inner, strings_of};
@@ -50,8 +51,8 @@ impl Binder<'_> {
         if call.func_variadic {
             return Err(self.unsupported(call.location, "a VARIADIC argument"));
         }
-        if call.agg_within_group {
-            return Err(self.unsupported(call.location, "WITHIN GROUP"));
+        if call.agg_within_group || is_percentile(&name) {
+            return self.ordered_set_call(&name, call);
         }
         if let Some(over) = &call.over {
             return self.window_call(&words, call, over);
@@ -229,6 +230,7 @@ impl Binder<'_> {
             && catalog::set_procedures_named(name).next().is_none()
             && builtin::aggregates(name).next().is_none()
             && window_functions::named(name).next().is_none()
+            && !super::percentile::is_percentile(name)
             && (!shown.contains('.') || shown.contains("pg_catalog."));
         if is_unheard_of && foreign::is_foreign_function(name) {
             return self.unsupported(location, format!("function {name}"));

@@ -4,6 +4,7 @@ use phantom_base::{Result, Set, sqlstate};
 use phantom_types::TypeId;
 
 use super::Binder;
+use super::grouping_sets::GroupBy;
 use super::select::{GROUPED_MAX, too_many_targets};
 use crate::bound::{Expr, ExprKind, Nested};
 
@@ -19,9 +20,9 @@ pub(super) struct Keys {
 
 impl Binder<'_> {
     /// Prepares the keys of GROUP BY.
-    pub(super) fn grouping_keys(&self, exprs: Vec<Expr>) -> Keys {
-        let columns: Set<(u16, u16)> = exprs
-            .iter()
+    pub(super) fn grouping_keys(&self, group: &GroupBy) -> Keys {
+        let columns: Set<(u16, u16)> = group
+            .keys_of_all_sets()
             .filter_map(|key| match key.kind {
                 ExprKind::Column { relation, attnum } => Some((relation, attnum)),
                 _ => None,
@@ -35,7 +36,7 @@ impl Binder<'_> {
             })
         };
         let determined = self.scope.relations.iter().filter(is_determined).copied().collect();
-        Keys { exprs, determined, is_inside: false }
+        Keys { exprs: group.keys.clone(), determined, is_inside: false }
     }
 
     /// Rewrites an expression over columns to one over groups.
@@ -43,6 +44,12 @@ impl Binder<'_> {
     /// # Errors
     /// `42803` for a column that is neither grouped nor aggregated.
     pub(super) fn over_groups(&self, expr: Expr, keys: &mut Keys) -> Result<Expr> {
+        // A constant key is NULL in a grouping set that lacks it, and an equal operand is not.
+        if matches!(expr.kind, ExprKind::Const(_)) { Ok(expr) } else { self.as_key(expr, keys) }
+    }
+
+    /// Like `over_groups`, for a whole target: that may be a constant key.
+    pub(super) fn as_key(&self, expr: Expr, keys: &mut Keys) -> Result<Expr> {
         if let Some(at) = keys.exprs.iter().position(|key| *key == expr) {
             return key_reference(at, &expr);
         }

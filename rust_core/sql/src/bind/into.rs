@@ -46,7 +46,7 @@ impl Binder<'_> {
             access_method: into.access_method.clone(),
             ..protobuf::CreateStmt::default()
         };
-        refuse_absent_options(&like, range)?;
+        refuse_absent_options(&like)?;
         let Selected { columns, .. } = self.inner_select(query, true)?;
         if !self.parameters.is_empty() {
             return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
@@ -84,6 +84,8 @@ impl Binder<'_> {
         Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
             prefixes: crate::catalog::KeyPrefixes::default(),
             search_mapping: None,
+            like: Vec::new(),
+            comments: Vec::new(),
             name,
             columns: made,
             primary_key: Vec::new(),

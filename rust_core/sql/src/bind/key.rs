@@ -75,7 +75,7 @@ impl Binder<'_> {
         // A column that comes with the key has its values from the copy on.
         let known = columns.iter().filter(|column| table.attnum(column).is_some());
         let mut steps: Vec<Step> = known.map(null).collect();
-        let there = table.columns.iter().filter(|column| !column.is_dropped);
+        let there = table.columns.iter().filter(|column| column.is_writable());
         let there: Vec<String> = there.map(|column| quoted(&column.name)).collect();
         let there = there.join(", ");
         let message = format!("could not create unique index \"{key}\"");

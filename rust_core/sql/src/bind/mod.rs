@@ -38,19 +38,23 @@ mod fold;
 mod foreign;
 mod from;
 mod function;
+mod generated;
 mod grant;
 mod grouping;
 mod hnsw;
+mod grouping_sets;
 #[cfg(test)]
 mod hostile;
 mod index;
 mod into;
 mod key;
+mod like;
 mod locking;
 mod names;
 mod namespace;
 mod nested;
 mod operator;
+mod percentile;
 mod polymorphic;
 mod records;
 mod recursive;
@@ -246,6 +250,10 @@ struct Binder<'a> {
     /// The queries of WITH that can be named, the nearest last, and how many there were.
     common: Vec<Named>,
     next_common: u16,
+    /// The error for a write in the next WITH; `None` for the first WITH of a statement that may have one.
+    no_writes_in_with: Option<&'static str>,
+    /// The arguments of GROUPING, each with its position in the text.
+    grouping_arguments: Vec<(Expr, i32)>,
     /// Relations that are the rows of a recursive query, inside of that.
     working: Set<u16>,
     /// The queries around the one that is bound, the nearest last.
@@ -320,6 +328,8 @@ impl<'a> Binder<'a> {
             next_subquery: 0,
             common: Vec::new(),
             next_common: 0,
+            no_writes_in_with: Some(with::NOT_AT_TOP),
+            grouping_arguments: Vec::new(),
             working: Set::new(),
             outer: Vec::new(),
             scope: Scope::default(),
@@ -395,6 +405,7 @@ impl<'a> Binder<'a> {
     }
 
     fn statement(&mut self, node: &Node) -> Result<BoundStatement> {
+        self.no_writes_in_with = with::refusal_of_writes(node);
         let body = match node {
             Node::SelectStmt(select) if select.into_clause.is_none() => {
                 let call = self.distribution_statement(select)?;
@@ -403,9 +414,10 @@ impl<'a> Binder<'a> {
                 return call.map_or_else(|| self.select_statement(select), Ok);
             }
             Node::AlterSystemStmt(alter) => return self.alter_system(alter),
-            Node::InsertStmt(insert) => return self.insert_statement(insert),
-            Node::UpdateStmt(update) => return self.update_statement(update),
-            Node::DeleteStmt(delete) => return self.delete_statement(delete),
+            Node::InsertStmt(_) | Node::UpdateStmt(_) | Node::DeleteStmt(_) => {
+                let write = self.write(node)?;
+                return Ok(self.outermost(write));
+            }
             Node::DeclareCursorStmt(declare) => return self.declare_cursor(declare),
             Node::PrepareStmt(prepare) => Body::Utility(self.prepare_statement(prepare)?),
             Node::ExecuteStmt(execute) => Body::Utility(self.execute_statement(execute)?),
@@ -433,7 +445,7 @@ impl<'a> Binder<'a> {
             Node::CreateTableAsStmt(create) => self.create_table_as(create),
             Node::CreateSeqStmt(create) => self.create_sequence(create),
             Node::ViewStmt(create) => self.create_view(create),
-            Node::CreateSchemaStmt(create) => Self::create_schema(create),
+            Node::CreateSchemaStmt(create) => self.create_schema(create),
             Node::AlterSeqStmt(alter) => self.alter_sequence(alter),
             Node::AlterTableStmt(alter) => self.alter_table(alter),
             Node::AlterObjectSchemaStmt(alter) => self.set_schema(alter),

@@ -37,10 +37,7 @@ pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
     match body {
         Body::Query(planned) => {
             let is_systems = |table: &&Arc<Table>| table.colocation == NOBODYS;
-            // What is written stands first.
-            if let Some(table) = planned.tables.first().filter(is_systems)
-                && planned.query.is_write()
-            {
+            if let Some(table) = planned.written_tables().find(is_systems) {
                 return refused(&table.name);
             }
             let mut locked = planned.locks.iter();
@@ -229,6 +226,7 @@ fn figure(node: &Node) -> Option<(String, bool)> {
         Node::ColumnRef(column) => strings_of(&column.fields).last().and_then(|name| strong(name)),
         Node::FuncCall(call) => strings_of(&call.funcname).last().and_then(|name| strong(name)),
         Node::AExpr(expr) if expr.kind() == AExprKind::AexprNullif => strong("nullif"),
+        Node::GroupingFunc(_) => strong("grouping"),
         Node::TypeCast(cast) => {
             let operand = inner(cast.arg.as_deref()).and_then(figure);
             if operand.as_ref().is_some_and(|(_, strong)| *strong) {

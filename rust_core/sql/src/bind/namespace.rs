@@ -17,18 +17,18 @@ use crate::statement::Body;
 const NEEDED: [&str; 3] = ["pg_catalog", "information_schema", "pg_toast"];
 
 impl Binder<'_> {
-    pub(super) fn create_schema(create: &protobuf::CreateSchemaStmt) -> Result<Body> {
-        if create.authrole.is_some() {
-            return Err(Error::unsupported("CREATE SCHEMA .. AUTHORIZATION"));
-        }
+    pub(super) fn create_schema(&self, create: &protobuf::CreateSchemaStmt) -> Result<Body> {
+        self.known_role(create.authrole.as_ref())?;
+        let owner = create.authrole.as_ref().map(|role| self.role_name(role)).transpose()?;
         if !create.schema_elts.is_empty() {
             return Err(Error::unsupported("CREATE SCHEMA with what is to be in it")
                 .with_hint("Make the schema first, then its tables."));
         }
-        let name = create.schemaname.clone();
+        let name = owner.as_ref().filter(|_| create.schemaname.is_empty());
+        let name = name.unwrap_or(&create.schemaname).clone();
         check_name(&name)?;
         let if_not_exists = create.if_not_exists;
-        Ok(change(NamespaceChange::Create { name, if_not_exists }))
+        Ok(change(NamespaceChange::Create { name, if_not_exists, owner }))
     }
 
     pub(super) fn rename_schema(rename: &protobuf::RenameStmt) -> Result<Body> {

@@ -81,7 +81,8 @@ impl Binder<'_> {
         self.next_common += 1;
         let opened = Opened { refusal: Some(Refusal::Form(common.location)), references: 0 };
         let name = common.ctename.clone();
-        self.common.push(Named { name, number, columns: Vec::new(), opened: Some(opened) });
+        let (columns, opened) = (Vec::new(), Some(opened));
+        self.common.push(Named { name, number, columns, has_rows: true, opened });
         let (selected, recursion) = if select.op() == Operation::SetopUnion {
             self.inside(|binder| binder.recursive_union(common, select, (at, &mut *with)))?
         } else {

@@ -104,6 +104,7 @@ impl Binder<'_> {
         let changed: Vec<NewType> = actions.iter().filter_map(changed).collect();
         for new in &changed {
             self.check_default(&table, new, actions)?;
+            self.check_generated_type(&table, new)?;
         }
         let keeps_rows = changed.iter().all(|new| new.keeps_rows);
         if keeps_rows && !self.draws_for_rows(&table, actions)? {
@@ -120,7 +121,7 @@ impl Binder<'_> {
                 |it: &Action| matches!(it, Action::DropColumn { name, .. } if name == column);
             actions.iter().any(drops)
         };
-        let stay = table.columns.iter().filter(|it| !it.is_dropped && !is_dropped(&it.name));
+        let stay = table.columns.iter().filter(|it| it.is_writable() && !is_dropped(&it.name));
         let (mut to, mut from, mut steps) = (Vec::new(), Vec::new(), Vec::new());
         for column in stay {
             let new = changed.iter().find(|new| new.column == column.name);
@@ -155,6 +156,11 @@ impl Binder<'_> {
         for action in actions {
             match action {
                 Action::AddIdentity { column, .. } if table.attnum(column).is_none() => {
+                    return Ok(true);
+                }
+                Action::AddColumn { column, .. }
+                    if column.generated.is_some() && table.attnum(&column.name).is_none() =>
+                {
                     return Ok(true);
                 }
                 Action::AddColumn { column, missing: None, .. } => {

@@ -380,16 +380,11 @@ impl Binder<'_> {
         Some(derived)
     }
 
-    /// Splits a grouped query in two: a subquery makes the groups, and the outer query joins each with the rows
-    /// of `calls`, computes the select list, sorts and limits.
-    pub(super) fn with_calls_per_group(
-        &mut self,
-        mut query: Query,
-        mut calls: Derived,
-    ) -> Result<Query> {
+    /// Moves the FROM, WHERE and grouping of a query into a subquery, whose columns are the keys and then the
+    /// aggregates.
+    pub(super) fn groups_as_subquery(&mut self, query: &mut Query) -> Result<Derived> {
         let grouping = query.grouping.take().expect("the caller has grouped it");
-        let key_count = grouping.keys.len();
-        if key_count + grouping.aggregates.len() > TARGETS_MAX {
+        if grouping.keys.len() + grouping.aggregates.len() > TARGETS_MAX {
             return Err(too_many_targets(TARGETS_MAX));
         }
         let keys = (0..).zip(&grouping.keys).map(|(at, key)| (ExprKind::GroupKey(at), key.ty));
@@ -406,22 +401,7 @@ impl Binder<'_> {
             grouping: Some(grouping),
             ..Query::select(std::mem::take(&mut query.from), targets)
         };
-        let groups = self.derived("", Rows::Query(Box::new(Nested::of(groups))), columns);
-        let (relation, keys) =
-            (groups.relation, u16::try_from(key_count).expect("TARGETS_MAX fits"));
-        let as_column = |kind: &ExprKind| match *kind {
-            ExprKind::GroupKey(at) => Some(ExprKind::Column { relation, attnum: at + 1 }),
-            ExprKind::AggregateRef(at) => {
-                Some(ExprKind::Column { relation, attnum: keys + at + 1 })
-            }
-            _ => None,
-        };
-        let targets = query.targets.iter_mut().map(|target| &mut target.expr);
-        for expr in targets.chain(arguments_mut(&mut calls)) {
-            rewrite(expr, &as_column);
-        }
-        query.from = [groups, calls].map(|derived| JoinTree::Derived(Box::new(derived))).into();
-        Ok(query)
+        Ok(self.derived("", Rows::Query(Box::new(Nested::of(groups))), columns))
     }
 }
 
@@ -467,7 +447,7 @@ pub(super) fn arguments_mut(derived: &mut Derived) -> impl Iterator<Item = &mut 
 }
 
 /// Replaces each part of an expression for which `new` returns another.
-fn rewrite(expr: &mut Expr, new: &dyn Fn(&ExprKind) -> Option<ExprKind>) {
+pub(super) fn rewrite(expr: &mut Expr, new: &dyn Fn(&ExprKind) -> Option<ExprKind>) {
     match new(&expr.kind) {
         Some(kind) => expr.kind = kind,
         None => expr.for_each_operand_mut(&mut |operand| rewrite(operand, new)),

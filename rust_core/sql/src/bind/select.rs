@@ -9,6 +9,7 @@ use phantom_types::{TypeId, codec};
 use super::expression::location_of;
 use super::fields::row_of;
 use super::grouping::Keys;
+use super::grouping_sets::{GroupBy, is_grouping_call};
 use super::locking::refuse_locking;
 use super::names::column_name;
 use super::nested::Selected;
@@ -29,9 +30,18 @@ impl Binder<'_> {
         &mut self,
         select: &protobuf::SelectStmt,
     ) -> Result<BoundStatement> {
-        let Selected { mut query, columns } = self.select(select, true)?;
+        let selected = self.select(select, true)?;
+        Ok(self.outermost(selected))
+    }
+
+    /// Makes a query the whole statement.
+    pub(super) fn outermost(
+        &mut self,
+        Selected { mut query, columns }: Selected,
+    ) -> BoundStatement {
+        self.connect(&query);
         query.relations = std::mem::take(&mut self.relations);
-        Ok((Bound::Query(Box::new(query)), columns.into_iter().map(result_column).collect()))
+        (Bound::Query(Box::new(query)), columns.into_iter().map(result_column).collect())
     }
 
     /// Binds a SELECT, whatever it is part of. With `settles` its literals without a type are text.
@@ -87,7 +97,7 @@ impl Binder<'_> {
             }
         }
         query.offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
-        query.limit = self.limit(select.limit_count.as_deref(), "LIMIT")?;
+        (query.limit, query.with_ties) = self.limit_clause(select)?;
         self.assign_targets(&mut query.targets, (&query.sort, false), &mut [])?;
         self.assign_each(query.offset.iter_mut().chain(&mut query.limit))?;
         Ok(Selected { query, columns })
@@ -110,57 +120,50 @@ impl Binder<'_> {
         let is_on = select.distinct_clause.iter().any(|node| node.node.is_some());
         let mut sort = Vec::new();
         self.sort_clause(&select.sort_clause, distinct && !is_on, &mut targets, &mut sort)?;
-        let mut group = self.group_clause(&select.group_clause, &mut targets)?;
+        let mut group = self.group_clause(select, &mut targets)?;
         let distinct_on = self.distinct_clause(select, &sort, &mut targets)?;
         self.no_sets_in = Some("this clause");
-        let listed = self.take_listed();
+        let mut listed = self.take_listed();
         if listed.is_some() && !self.windows.is_empty() {
             return Err(Error::unsupported("a set-returning function beside a window function"));
         }
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
-        let mut limit = self.limit(select.limit_count.as_deref(), "LIMIT")?;
+        let (mut limit, with_ties) = self.limit_clause(select)?;
         if settles {
             self.settle_targets(&mut targets)?;
         }
+        let exprs = targets.iter_mut().map(|target| &mut target.expr).chain(&mut having);
+        self.resolve_sets(&mut group, exprs.chain(listed.iter_mut().flat_map(arguments_mut)))?;
         let key = |target: &u16| SortKey { target: *target, descending: false, nulls_first: false };
         let compared: Vec<SortKey> =
             sort.iter().copied().chain(distinct_on.iter().map(key)).collect();
         let collations =
-            self.assign_targets(&mut targets, (&compared, distinct && !is_on), &mut group)?;
+            self.assign_targets(&mut targets, (&compared, distinct && !is_on), &mut group.keys)?;
         self.assign_joins(&mut from)?;
         let mut windows = std::mem::take(&mut self.windows);
         self.assign_each(windows.iter_mut().flat_map(Window::operands_mut))?;
         let conditions = filter.iter_mut().chain(&mut having);
         self.assign_each(conditions.chain(&mut offset).chain(&mut limit))?;
-        let grouped = !group.is_empty() || !self.aggregates.is_empty() || having.is_some();
-        let (grouping, per_group) = if grouped {
-            let exprs = (targets.as_mut_slice(), windows.as_mut_slice());
-            let (mut grouping, per_group) = self.group(group, having, exprs, listed.as_ref())?;
-            let per_row = listed.and_then(|all| self.used_calls(&all, grouping.keys.iter_mut()));
-            refuse_repeated_subqueries(per_row.as_ref(), per_group.as_ref())?;
-            from.extend(per_row.map(|calls| JoinTree::Derived(Box::new(calls))));
-            (Some(grouping), per_group)
-        } else {
-            from.extend(listed.map(|listed| JoinTree::Derived(Box::new(listed))));
-            (None, None)
-        };
         let columns = Self::shown_columns(&targets, &collations);
         let mut query = Query {
             filter,
-            grouping,
             windows,
             distinct,
             distinct_on,
             sort,
             limit,
             offset,
+            with_ties,
             ..Query::select(from, targets)
         };
-        self.locking_clauses(&select.locking_clause, &mut query)?;
-        if let Some(calls) = per_group {
-            query = self.with_calls_per_group(query, calls)?;
+        if !group.is_present && self.aggregates.is_empty() && having.is_none() {
+            query.from.extend(listed.map(|listed| JoinTree::Derived(Box::new(listed))));
+            self.locking_clauses(&select.locking_clause, &mut query)?;
+            return Ok(Selected { query, columns });
         }
-        Ok(Selected { query, columns })
+        let per_group = self.group(&mut query, (&group, having), listed.as_ref())?;
+        self.locking_clauses(&select.locking_clause, &mut query)?;
+        Ok(Selected { query: self.above_groups(query, group, per_group)?, columns })
     }
 
     /// Binds a select list or RETURNING: stars expanded, names given. What has no type yet may get
@@ -372,47 +375,26 @@ impl Binder<'_> {
         })
     }
 
-    fn group_clause(
-        &mut self,
-        clause: &[protobuf::Node],
-        targets: &mut [Target],
-    ) -> Result<Vec<Expr>> {
-        let mut keys: Vec<Expr> = Vec::new();
-        // A key that is no target counts as one, as PostgreSQL makes it one.
-        let mut entries = targets.len();
-        for item in clause {
-            let node = inner(Some(item)).expect("GROUP BY has an expression");
-            if let Node::GroupingSet(set) = node {
-                return Err(self.unsupported(set.location, words::of(Some(node))));
+    /// Binds an expression of GROUP BY.
+    pub(super) fn group_item(&mut self, node: &Node, targets: &mut [Target]) -> Result<Expr> {
+        let key = self.group_key(node, targets)?;
+        self.comparable(key.ty, "equality", location_of(node))?;
+        let mut is_window = |expr: &Expr| match expr.kind {
+            ExprKind::Column { relation, .. } => {
+                self.windows.iter().any(|window| window.relation == relation)
             }
-            let key = self.group_key(node, targets)?;
-            self.comparable(key.ty, "equality", location_of(node))?;
-            if self.has_aggregate(&key) {
-                return Err(self.error(
-                    sqlstate::GROUPING_ERROR,
-                    location_of(node),
-                    "aggregate functions are not allowed in GROUP BY",
-                ));
-            }
-            let mut is_window = |expr: &Expr| match expr.kind {
-                ExprKind::Column { relation, .. } => {
-                    self.windows.iter().any(|window| window.relation == relation)
-                }
-                _ => false,
-            };
-            if key.any(&mut is_window) {
-                let message = "window functions are not allowed in GROUP BY";
-                return Err(self.error(sqlstate::WINDOWING_ERROR, location_of(node), message));
-            }
-            if !keys.contains(&key) {
-                entries += usize::from(!targets.iter().any(|target| target.expr == key));
-                if entries > GROUPED_MAX {
-                    return Err(too_many_targets(GROUPED_MAX));
-                }
-                keys.push(key);
-            }
-        }
-        Ok(keys)
+            _ => false,
+        };
+        let (code, what) = if self.has_aggregate(&key) {
+            (sqlstate::GROUPING_ERROR, "aggregate functions")
+        } else if key.any(&mut is_grouping_call) {
+            (sqlstate::GROUPING_ERROR, "grouping operations")
+        } else if key.any(&mut is_window) {
+            (sqlstate::WINDOWING_ERROR, "window functions")
+        } else {
+            return Ok(key);
+        };
+        Err(self.error(code, location_of(node), format!("{what} are not allowed in GROUP BY")))
     }
 
     /// What a GROUP BY item means: a column of FROM before an output name, a position, or an
@@ -462,15 +444,15 @@ impl Binder<'_> {
     /// per group.
     fn group(
         &mut self,
-        group: Vec<Expr>,
-        having: Option<Expr>,
-        (targets, windows): (&mut [Target], &mut [Window]),
+        query: &mut Query,
+        (group, having): (&GroupBy, Option<Expr>),
         listed: Option<&Derived>,
-    ) -> Result<(Grouping, Option<Derived>)> {
+    ) -> Result<Option<Derived>> {
+        let Query { targets, windows, .. } = query;
         let mut keys: Keys = self.grouping_keys(group);
         for target in targets.iter_mut() {
             let over_rows = target.expr.clone();
-            target.expr = self.over_groups(over_rows, &mut keys)?;
+            target.expr = self.as_key(over_rows, &mut keys)?;
         }
         for operand in windows.iter_mut().flat_map(Window::operands_mut) {
             let over_rows = operand.clone();
@@ -485,8 +467,23 @@ impl Binder<'_> {
         for argument in per_group.iter_mut().flat_map(arguments_mut) {
             *argument = self.over_groups(argument.clone(), &mut keys)?;
         }
+        let per_row = listed.and_then(|all| self.used_calls(all, keys.exprs.iter_mut()));
+        refuse_repeated_subqueries(per_row.as_ref(), per_group.as_ref())?;
+        query.from.extend(per_row.map(|calls| JoinTree::Derived(Box::new(calls))));
         let aggregates = std::mem::take(&mut self.aggregates);
-        Ok((Grouping { keys: keys.exprs, aggregates, having }, per_group))
+        query.grouping = Some(Grouping { keys: keys.exprs, aggregates, having });
+        Ok(per_group)
+    }
+
+    /// LIMIT or FETCH FIRST, and whether it is WITH TIES.
+    fn limit_clause(&mut self, select: &protobuf::SelectStmt) -> Result<(Option<Expr>, bool)> {
+        let limit = self.limit(select.limit_count.as_deref(), "LIMIT")?;
+        let with_ties = select.limit_option() == LimitOption::WithTies;
+        if with_ties && limit.is_none() {
+            let message = "row count cannot be null in FETCH FIRST ... WITH TIES clause";
+            return Err(Error::new(sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, message));
+        }
+        Ok((limit, with_ties))
     }
 
     fn limit(
@@ -563,14 +560,5 @@ fn is_same(a: &Expr, b: &Expr) -> bool {
 }
 
 pub(super) fn refuse_absent_clauses(select: &protobuf::SelectStmt) -> Result<()> {
-    let absent = if select.into_clause.is_some() {
-        "SELECT INTO"
-    } else if select.limit_option() == LimitOption::WithTies {
-        "WITH TIES"
-    } else if select.group_distinct {
-        "GROUP BY DISTINCT"
-    } else {
-        return Ok(());
-    };
-    Err(Error::unsupported(absent))
+    if select.into_clause.is_some() { Err(Error::unsupported("SELECT INTO")) } else { Ok(()) }
 }

@@ -29,6 +29,7 @@ fn table(oid: u32, name: &str, columns: &[(&str, TypeId)], primary_key: &[u16]) 
                 default: None,
                 missing: None,
                 is_dropped: false,
+                generated: None,
             })
             .collect(),
         primary_key: primary_key.to_vec(),
@@ -313,14 +314,11 @@ fn what_is_wrong_is_refused_with_postgresqls_code_and_place() {
 fn what_is_absent_is_named() {
     for (text, named) in [
         ("prepare transaction 'x'", "PREPARE TRANSACTION"),
-        ("select carrier from flights group by cube (carrier)", "CUBE"),
-        ("select carrier from flights group by ()", "GROUP BY ()"),
         ("select * from flights tablesample system (1)", "TABLESAMPLE"),
         ("select xmlforest(1 as a)", "XMLFOREST"),
         ("select 'a' is document", "IS DOCUMENT"),
         ("select lower(input => 'a')", "an argument by its name"),
         ("select (row(1, 2)).f1", "a row value"),
-        ("create table t (like flights)", "LIKE in CREATE TABLE"),
         ("create table t (a int4, exclude using gist (a with =))", "EXCLUDE constraint"),
         ("create table t (a int4, check (a > 0) no inherit)", "NO INHERIT"),
         ("create table t (a int4, unique (a) deferrable)", "a deferrable UNIQUE constraint"),

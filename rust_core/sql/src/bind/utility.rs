@@ -43,7 +43,11 @@ impl Binder<'_> {
         let utility = match node {
             Node::ReindexStmt(reindex) => self.reindex(reindex)?,
             Node::CheckPointStmt(_) => Utility::Maintain("CHECKPOINT"),
-            Node::UnlistenStmt(_) => Utility::Maintain("UNLISTEN"),
+            Node::ListenStmt(listen) => Utility::Listen(listen.conditionname.clone()),
+            Node::UnlistenStmt(it) => {
+                Utility::Unlisten(Some(it.conditionname.clone()).filter(|name| !name.is_empty()))
+            }
+            Node::NotifyStmt(it) => Utility::Notify(it.conditionname.clone(), it.payload.clone()),
             Node::VariableSetStmt(set) => bind_set(set)?,
             Node::VariableShowStmt(show) => {
                 let name = setting_name(&show.name);

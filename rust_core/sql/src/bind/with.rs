@@ -1,5 +1,5 @@
 //! WITH: common table expressions, which are in scope while the main query is
-//! bound.
+//! bound. Those of the outermost query may write.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
@@ -11,11 +11,34 @@ use super::scope::{RangeColumn, Scope};
 use super::{Binder, inner, words};
 use crate::bound::{Common, JoinTree, Rows};
 
+/// The error for a write in the WITH of a subquery.
+pub(super) const NOT_AT_TOP: &str =
+    "WITH clause containing a data-modifying statement must be at the top level";
+
+/// The error for a write in the first WITH of a statement; `None` if it may have one.
+pub(super) fn refusal_of_writes(statement: &Node) -> Option<&'static str> {
+    match statement {
+        Node::SelectStmt(select) if select.into_clause.is_none() => None,
+        Node::ViewStmt(_) => Some("views must not contain data-modifying statements in WITH"),
+        Node::DeclareCursorStmt(_) => {
+            Some("DECLARE CURSOR must not contain data-modifying statements in WITH")
+        }
+        node if is_write(node) => None,
+        _ => Some("a write in WITH is not supported in this statement"),
+    }
+}
+
+fn is_write(node: &Node) -> bool {
+    matches!(node, Node::InsertStmt(_) | Node::UpdateStmt(_) | Node::DeleteStmt(_))
+}
+
 /// A query of WITH that can be named.
 pub(super) struct Named {
     pub name: String,
     pub number: u16,
     pub columns: Vec<RangeColumn>,
+    /// False for a write without RETURNING.
+    pub has_rows: bool,
     /// What is known of a recursive query while it is bound itself.
     pub opened: Option<Opened>,
 }
@@ -26,6 +49,7 @@ impl Binder<'_> {
         &mut self,
         clause: Option<&protobuf::WithClause>,
     ) -> Result<Vec<Common>> {
+        let no_writes = self.no_writes_in_with.replace(NOT_AT_TOP);
         let Some(clause) = clause else { return Ok(Vec::new()) };
         let mut queries: Vec<&protobuf::CommonTableExpr> = Vec::with_capacity(clause.ctes.len());
         for node in &clause.ctes {
@@ -37,12 +61,20 @@ impl Binder<'_> {
                     format!("WITH query name \"{}\" specified more than once", common.ctename);
                 return Err(self.error(sqlstate::DUPLICATE_ALIAS, common.location, message));
             }
+            if let Some(message) = no_writes.filter(|_| write_of(common).is_some()) {
+                let location = if message == NOT_AT_TOP { common.location } else { -1 };
+                return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
+            }
             queries.push(common);
         }
         let mut with = Vec::with_capacity(queries.len());
         if clause.recursive {
             for common in self.in_order_of_names(queries)? {
-                self.maybe_recursive(common, &mut with)?;
+                if write_of(common).is_some() {
+                    with.push(self.common_query(common)?);
+                } else {
+                    self.maybe_recursive(common, &mut with)?;
+                }
             }
             return Ok(with);
         }
@@ -76,8 +108,10 @@ impl Binder<'_> {
     }
 
     fn common_query(&mut self, common: &protobuf::CommonTableExpr) -> Result<Common> {
-        let (node, _) = self.common_select(common)?;
-        let Selected { query, columns } = self.inner_select(node, true)?;
+        let Selected { query, columns } = match write_of(common) {
+            Some(node) => self.inside(|binder| binder.write(node))?,
+            None => self.inner_select(self.common_select(common)?.0, true)?,
+        };
         let number = self.next_common;
         self.next_common += 1;
         self.name_query(common, number, columns)?;
@@ -94,7 +128,8 @@ impl Binder<'_> {
         let named = ("WITH query", common.ctename.as_str());
         self.at(common.location, rename(&mut columns, &common.aliascolnames, named))?;
         let name = common.ctename.clone();
-        self.common.push(Named { name, number, columns, opened: None });
+        let has_rows = write_of(common).is_none() || !columns.is_empty();
+        self.common.push(Named { name, number, columns, has_rows, opened: None });
         Ok(())
     }
 
@@ -110,6 +145,10 @@ impl Binder<'_> {
         let Some(at) = named else { return Ok(None) };
         let is_working = self.note_recursion(at, range.location)?;
         let named = self.common.get(at).expect("it was found there");
+        if !named.has_rows {
+            let message = format!("WITH query \"{}\" does not have a RETURNING clause", named.name);
+            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, range.location, message));
+        }
         let (rows, columns) = (Rows::Common(named.number), named.columns.clone());
         let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
             aliasname: range.relname.clone(),
@@ -121,4 +160,9 @@ impl Binder<'_> {
         }
         Ok(Some((tree, scope)))
     }
+}
+
+/// The INSERT, UPDATE or DELETE of a query of WITH, if it is one.
+fn write_of(common: &protobuf::CommonTableExpr) -> Option<&Node> {
+    inner(common.ctequery.as_deref()).filter(|node| is_write(node))
 }

@@ -11,7 +11,7 @@ use super::conflict::Conflicts;
 use super::expression::location_of;
 use super::nested::Selected;
 use super::scope::RangeColumn;
-use super::{Binder, BoundStatement, inner, words};
+use super::{Binder, inner, words};
 use crate::bound::{
     Command, Expr, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation, Target,
 };
@@ -21,13 +21,10 @@ use crate::catalog::{ColumnDefault, Identity, Table};
 type Inserted = (Vec<Vec<Expr>>, Vec<JoinTree>);
 
 impl Binder<'_> {
-    pub(super) fn insert_statement(
-        &mut self,
-        insert: &protobuf::InsertStmt,
-    ) -> Result<BoundStatement> {
+    pub(super) fn insert_statement(&mut self, insert: &protobuf::InsertStmt) -> Result<Selected> {
         let range = insert.relation.as_ref().expect("INSERT names a table");
         let table = self.range_variable(range)?;
-        let (_, scope) = self.table_scope(table.clone(), range)?;
+        let (target, scope) = self.table_scope(table.clone(), range)?;
         let with = self.with_clause(insert.with_clause.as_ref())?;
         let wanted = self.insert_columns(&insert.cols, &table)?;
         let (rows, from) = match inner(insert.select_stmt.as_deref()) {
@@ -41,12 +38,12 @@ impl Binder<'_> {
         self.scope = scope;
         let Conflicts { is_skipped, arbiters, update } = match &insert.on_conflict_clause {
             None => Conflicts::default(),
-            Some(clause) => self.on_conflict(clause, &table)?,
+            Some(clause) => self.on_conflict(clause, (target, &table))?,
         };
         let targets = self.returning(insert.returning_clause.as_ref())?;
         let command =
             Command::Insert(Insert { rows, skip_conflicts: is_skipped, arbiters, update });
-        self.write_query(command, Query { with, ..Query::select(from, targets) })
+        self.write_query(&table, Query { command, target, with, ..Query::select(from, targets) })
     }
 
     /// The columns that INSERT names, or all.
@@ -104,6 +101,11 @@ impl Binder<'_> {
         insert: &protobuf::InsertStmt,
     ) -> Result<Expr> {
         let column = table.column(attnum).expect("the caller looked it up");
+        if column.generated.is_some() && value.is_some() {
+            let message =
+                format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+            return Err(super::generated::not_writable(message, column));
+        }
         let Some(ColumnDefault::Sequence(_, identity)) = column.default else {
             return self.assignment(value, table, attnum);
         };

@@ -14,9 +14,11 @@ pub mod codec;
 pub mod depth;
 mod lock;
 mod nested;
+mod release;
 mod shown;
 mod walk;
 mod window;
+mod writes;
 
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
 pub use lock::{LockStrength, RowLock, WhenTaken};
@@ -40,9 +42,11 @@ pub const PARAMETERS_MAX: usize = 65_535;
 pub struct Query {
     /// What it does.
     pub command: Command,
-    /// The tables of the whole statement; `Column::relation` counts into them. A write's target is
-    /// relation 0. Empty in a query that is inside another.
+    /// The tables of the whole statement; `Column::relation` counts into them. Empty in a query that
+    /// is inside another.
     pub relations: Vec<Relation>,
+    /// The relation that it writes: 0, except in a write of WITH.
+    pub target: u16,
     /// The queries of WITH, each after those that it names.
     pub with: Vec<Common>,
     /// What FROM joins; several items are a cross product, none is one row without columns.
@@ -65,10 +69,14 @@ pub struct Query {
     pub limit: Option<Expr>,
     /// OFFSET: int8; NULL is 0, a negative one is 2201X.
     pub offset: Option<Expr>,
+    /// WITH TIES: rows that sort like the last one within the limit are returned too.
+    pub with_ties: bool,
     /// What it locks of the rows that it returns, each relation once.
     pub locks: Vec<RowLock>,
     /// What is not false of any row that it writes, over relation 0 as the row will be.
     pub checks: Vec<Checked>,
+    /// The generated columns of the written table: number and value, over relation 0 as in `checks`.
+    pub generated: Vec<(u16, Expr)>,
     /// What indexes of its tables are over that is no column.
     pub indexes: Vec<IndexFormulas>,
     /// Tables whose rows change with those that it writes, as foreign keys have it.
@@ -88,14 +96,14 @@ pub struct Query {
 pub enum Command {
     /// Returns them.
     Select,
-    /// Writes new rows into relation 0.
+    /// Writes new rows into its target.
     Insert(Insert),
-    /// Writes new versions of the rows of relation 0, which FROM joins with others.
+    /// Writes new versions of the rows of its target, which FROM joins with others.
     Update {
         /// Column number and new value, over the old row, each column at most once.
         assignments: Vec<(u16, Expr)>,
     },
-    /// Removes the rows of relation 0.
+    /// Removes the rows of its target.
     Delete,
     /// Makes rules hold of the rows of relation 0 that it has got since they were written: writes the entries
     /// of indexes, given by their OIDs.
@@ -150,6 +158,8 @@ pub struct Dependent {
     pub checks: Vec<Checked>,
     /// What columns get by SET DEFAULT: their numbers, and the values.
     pub defaults: Vec<(u16, Expr)>,
+    /// Its generated columns: number and value.
+    pub generated: Vec<(u16, Expr)>,
 }
 
 /// What happens to a row whose key an INSERT has as well.
@@ -465,8 +475,8 @@ impl Query {
         self.targets.iter().filter(|target| !target.hidden)
     }
 
-    /// Whether it writes.
+    /// Whether it writes, itself or in its WITH.
     pub fn is_write(&self) -> bool {
-        !matches!(self.command, Command::Select)
+        !matches!(self.command, Command::Select) || self.has_writes_in_with()
     }
 }

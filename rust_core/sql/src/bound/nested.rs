@@ -264,6 +264,7 @@ impl Query {
         Self {
             command: Command::Select,
             relations: Vec::new(),
+            target: 0,
             with: Vec::new(),
             from,
             filter: None,
@@ -275,8 +276,10 @@ impl Query {
             sort: Vec::new(),
             limit: None,
             offset: None,
+            with_ties: false,
             locks: Vec::new(),
             checks: Vec::new(),
+            generated: Vec::new(),
             indexes: Vec::new(),
             dependents: Vec::new(),
             switched: Vec::new(),

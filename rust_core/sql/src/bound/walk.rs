@@ -137,7 +137,9 @@ macro_rules! walks {
                 self.targets.$iter().for_each(|target| visit(&$($mutable)? target.expr));
                 self.filter.$iter().for_each(&mut *visit);
                 self.checks.$iter().for_each(|check| visit(&$($mutable)? check.condition));
+                self.generated.$iter().for_each(|(_, value)| visit(value));
                 for of in self.dependents.$iter() {
+                    of.generated.$iter().for_each(|(_, value)| visit(value));
                     of.checks.$iter().for_each(|check| visit(&$($mutable)? check.condition));
                     of.defaults.$iter().for_each(|(_, value)| visit(value));
                 }

@@ -56,6 +56,14 @@ fn named(text: &str, table: &Table) -> String {
     })
 }
 
+/// A text with other numbers for its columns.
+fn renumbered(text: &str, number: &impl Fn(u16) -> u16) -> String {
+    parts(text).fold(String::new(), |text, part| match part {
+        Part::Text(part) => text + part,
+        Part::Column(column) => format!("{text}${}", number(column)),
+    })
+}
+
 /// What follows the quoted OID of a relation in a stored expression.
 pub(crate) const REGCLASS_CAST: &str = "::regclass";
 
@@ -71,6 +79,13 @@ impl Column {
 }
 
 impl Check {
+    /// A copy for a new table, in which the columns have other numbers.
+    pub(crate) fn renumbered(&self, number: &impl Fn(u16) -> u16) -> Self {
+        let (condition, shown) =
+            (renumbered(&self.condition, number), renumbered(&self.shown, number));
+        Self { oid: 0, name: self.name.clone(), condition, shown, is_unproven: false }
+    }
+
     /// The numbers of its columns, each once, as they come.
     pub fn columns(&self) -> Vec<u16> {
         columns(&self.condition)
@@ -83,6 +98,11 @@ impl Check {
 }
 
 impl Formula {
+    /// A copy for a table in which the columns have other numbers.
+    pub(crate) fn renumbered(&self, number: &impl Fn(u16) -> u16) -> Self {
+        Self { text: renumbered(&self.text, number), shown: renumbered(&self.shown, number) }
+    }
+
     /// The numbers of its columns, each once, as they come.
     pub fn columns(&self) -> Vec<u16> {
         columns(&self.text)

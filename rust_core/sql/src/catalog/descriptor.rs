@@ -15,7 +15,9 @@ use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Set, sqlstate};
 use phantom_types::{Datum, KEPT_SCHEMA, NO_TYPMOD, TypeId, format};
 
-use super::{Access, Check, Collation, Comment, Distribution, ForeignKey, Index, Sequence, View};
+use super::{
+    Access, Check, Collation, Comment, Distribution, ForeignKey, Formula, Index, Sequence, View,
+};
 pub use hnsw::Hnsw;
 pub use prefixes::KeyPrefixes;
 
@@ -32,6 +34,8 @@ const FORMAT_DISTRIBUTED: u32 = 4;
 const FORMAT_WITH_PREFIXES: u32 = 5;
 /// That of a table with a search mapping.
 const FORMAT_WITH_MAPPING: u32 = 6;
+/// That of a table with generated columns. Its mapping may be null.
+const FORMAT_WITH_GENERATED: u32 = 7;
 
 /// What a descriptor says it is of.
 const TABLE: u8 = 0;
@@ -59,6 +63,8 @@ pub struct Column {
     pub missing: Option<Vec<u8>>,
     /// It was dropped: it keeps its place, and nobody sees it.
     pub is_dropped: bool,
+    /// The expression of a stored generated column.
+    pub generated: Option<Formula>,
 }
 
 /// What a column has in a row that was given no value for it.
@@ -93,7 +99,13 @@ impl Column {
             default: None,
             missing: None,
             is_dropped: false,
+            generated: None,
         }
+    }
+
+    /// Whether statements supply its values: it is neither dropped nor generated.
+    pub fn is_writable(&self) -> bool {
+        !self.is_dropped && self.generated.is_none()
     }
 
     /// What rows have in it that are older than it.
@@ -104,7 +116,8 @@ impl Column {
     }
 
     /// Writes it: an array whose last fields are left out where they say nothing: the collation's name,
-    /// the default (a text or [sequence, how]), what is missing in older rows, whether it was dropped.
+    /// the default (a text or [sequence, how]), what is missing in older rows, whether it was dropped, and
+    /// its generation expression.
     ///
     /// # Errors
     /// Those of the encoder.
@@ -113,12 +126,13 @@ impl Column {
         out: &mut Encoder<W>,
     ) -> Result<(), minicbor::encode::Error<W::Error>> {
         let said = [
+            self.generated.is_some(),
             self.is_dropped,
             self.missing.is_some(),
             self.default.is_some(),
             self.collation != Collation::Default,
         ];
-        let fields = 8 - said.iter().take_while(|said| !**said).count();
+        let fields = 9 - said.iter().take_while(|said| !**said).count();
         out.array(fields as u64)?;
         out.str(&self.name)?.u32(self.ty.0)?.i32(self.typmod)?.bool(self.not_null)?;
         if fields > 4 {
@@ -142,7 +156,7 @@ impl Column {
         if fields > 7 {
             out.bool(self.is_dropped)?;
         }
-        Ok(())
+        self.generated.iter().try_for_each(|formula| formula.write(out))
     }
 
     fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -175,8 +189,9 @@ impl Column {
             value.map_err(|_| DecodeError::message("no value of the column"))?;
         }
         let is_dropped = fields >= 8 && input.bool()?;
-        skip(input, fields, 8)?;
-        Ok(Self { name, ty, typmod, not_null, collation, default, missing, is_dropped })
+        let generated = (fields >= 9).then(|| Formula::read(input)).transpose()?;
+        skip(input, fields, 9)?;
+        Ok(Self { name, ty, typmod, not_null, collation, default, missing, is_dropped, generated })
     }
 }
 
@@ -284,7 +299,9 @@ impl Table {
             Some(ColumnDefault::Expression(text)) => Some(text.as_str()),
             _ => None,
         });
-        let formulas = self.indexes.iter().flat_map(Index::formulas).map(|formula| &*formula.text);
+        let generated = columns.clone().filter_map(|column| column.generated.as_ref());
+        let formulas = self.indexes.iter().flat_map(Index::formulas).chain(generated);
+        let formulas = formulas.map(|formula| &*formula.text);
         let texts = defaults.chain(self.checks.iter().map(|check| &*check.condition));
         let of_columns = columns.clone().filter_map(|column| column.ty.enumeration());
         let of_view = self.view.iter().flat_map(|view| &view.types).map(|ty| ty.oid);
@@ -312,7 +329,7 @@ impl Table {
             (_, Some(_)) => VIEW,
             _ => TABLE,
         };
-        let says_mapping = self.search_mapping.is_some();
+        let says_mapping = self.search_mapping.is_some() || self.has_generated();
         let says_prefixes = says_mapping || !self.prefixes.is_empty();
         let says_distribution = says_prefixes || self.distribution != Distribution::Local;
         let says_access = says_distribution || self.access != Access::default();
@@ -326,6 +343,7 @@ impl Table {
             () => 11 + u64::from(self.sequence.is_some()),
         };
         let format = match () {
+            () if self.has_generated() => FORMAT_WITH_GENERATED,
             () if says_mapping => FORMAT_WITH_MAPPING,
             () if says_prefixes => FORMAT_WITH_PREFIXES,
             () if says_distribution => FORMAT_DISTRIBUTED,
@@ -375,7 +393,12 @@ impl Table {
         if says_prefixes {
             self.prefixes.write(out)?;
         }
-        self.search_mapping.iter().try_for_each(|mapping| out.str(mapping).map(drop))
+        if says_mapping { out.encode(self.search_mapping.as_deref()).map(drop) } else { Ok(()) }
+    }
+
+    /// Whether it has a generated column.
+    pub fn has_generated(&self) -> bool {
+        self.columns.iter().any(|column| column.generated.is_some())
     }
 
     /// Whether an index of it is over an expression, or has a condition.
@@ -467,9 +490,9 @@ impl Table {
     fn read(input: &mut Decoder<'_>) -> Result<Result<Self, Error>, DecodeError> {
         let fields = counted(input)?;
         let format = input.u32()?;
-        if format > FORMAT_WITH_MAPPING {
+        if format > FORMAT_WITH_GENERATED {
             let what = format!(
-                "table descriptor of format {format}; this release reads {FORMAT_WITH_MAPPING}, it"
+                "table descriptor of format {format}; this release reads {FORMAT_WITH_GENERATED}, it"
             );
             return Ok(Err(Error::unsupported(what)));
         }
@@ -543,7 +566,7 @@ impl Table {
         if format == FORMAT_WITH_PREFIXES {
             return Ok(2);
         }
-        self.search_mapping = Some(input.str()?.into());
+        self.search_mapping = input.decode::<Option<&str>>()?.map(Arc::from);
         Ok(3)
     }
 }

@@ -333,12 +333,12 @@ pub fn write_formulas<W: Write>(
 
 impl Formula {
     /// [text, text as it is shown]
-    fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
+    pub(super) fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
         out.array(2)?.str(&self.text)?.str(&self.shown)?;
         Ok(())
     }
 
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         let (text, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
         skip(input, fields, 2)?;

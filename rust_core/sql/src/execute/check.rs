@@ -1,12 +1,29 @@
-//! Checks a row against its table's constraints: NOT NULL, then CHECK.
+//! Completes a new row: computes its generated columns, then checks NOT NULL and CHECK.
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Datum, EvalContext};
 
 use super::scalar::Scope;
 use super::{check_not_null, shown_row};
-use crate::bound::Checked;
+use crate::bound::{Checked, Expr};
 use crate::catalog::Table;
+
+/// Computes the generated columns of a row from its other columns.
+///
+/// # Errors
+/// What their expressions answer.
+pub(crate) fn generate(
+    generated: &[(u16, Expr)],
+    row: &mut [Datum],
+    eval: &EvalContext,
+) -> Result<()> {
+    for (attnum, expr) in generated {
+        let value = Scope::new(&[], eval).value(expr, &*row)?;
+        let slot = usize::from(*attnum).checked_sub(1).and_then(|at| row.get_mut(at));
+        *slot.ok_or_else(|| Error::internal("a generated column is not in the row"))? = value;
+    }
+    Ok(())
+}
 
 /// Refuses a row that its table does not let in, as PostgreSQL does.
 ///

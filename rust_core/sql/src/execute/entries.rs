@@ -7,7 +7,7 @@
 //! - A row that fails a partial index's predicate has no entry.
 //! - A statement removes the old entries of all changed rows before it adds new ones.
 
-use phantom_base::sync::Arc;
+use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_types::{Datum, EvalContext, codec};
 
@@ -200,16 +200,55 @@ pub(in crate::execute) enum Holder {
 /// What is to stand under a key, and what was seen there.
 type Written = (Option<Arc<[u8]>>, Seen);
 
+/// Writes by the OID of their table or index, and by key.
+type WritesByKey = Map<u32, Map<Vec<u8>, RowWrite>>;
+
+/// The rows and entries that the finished writes of a statement with several have left. The default stays empty.
+#[derive(Clone, Default)]
+pub(in crate::execute) struct EarlierWrites(Option<Arc<Mutex<WritesByKey>>>);
+
+impl EarlierWrites {
+    /// An empty set, which its clones share.
+    pub fn shared() -> Self {
+        Self(Some(Arc::default()))
+    }
+
+    /// Whether they have left a row under a key; `None` if they have not written there.
+    pub fn has_row(&self, table: &Table, key: &[u8]) -> Option<bool> {
+        Some(self.0.as_ref()?.lock().get(&table.oid)?.get(key)?.row.is_some())
+    }
+
+    /// Adds a write. What was seen under its key is what the first write there saw.
+    pub fn add(&self, mut write: RowWrite) {
+        let mut all = self.0.as_ref().expect("only a shared set is added to").lock();
+        let of_table = all.entry(write.table.oid).or_default();
+        write.seen = of_table.get(&write.key).map_or(write.seen, |first| first.seen);
+        of_table.insert(write.key.clone(), write);
+    }
+
+    /// Removes and returns all writes.
+    pub fn take(&self) -> Vec<RowWrite> {
+        let all = self.0.iter().flat_map(|all| std::mem::take(&mut *all.lock()).into_values());
+        all.flat_map(Map::into_values).collect()
+    }
+}
+
 /// What a statement writes into the indexes of a table, each key once.
 pub(in crate::execute) struct EntryWrites {
     pub indexes: Indexes,
+    earlier: EarlierWrites,
     writes: Map<(usize, Vec<u8>), Written>,
     bytes: usize,
 }
 
 impl EntryWrites {
     pub fn new(indexes: Indexes) -> Self {
-        Self { indexes, writes: Map::new(), bytes: 0 }
+        Self::after(EarlierWrites::default(), indexes)
+    }
+
+    /// For a write that follows others of its statement.
+    pub fn after(earlier: EarlierWrites, indexes: Indexes) -> Self {
+        Self { indexes, earlier, writes: Map::new(), bytes: 0 }
     }
 
     /// Bytes that it takes, for accounts.
@@ -242,7 +281,11 @@ impl EntryWrites {
             Some((Some(_), _)) => Ok(Some(Holder::Own)),
             Some((None, _)) => Ok(None),
             None => {
-                let stored = storage.get(&self.indexes.get(at).relation, &entry.key)?;
+                let relation = &self.indexes.get(at).relation;
+                if let Some(is_taken) = self.earlier.has_row(relation, &entry.key) {
+                    return Ok(is_taken.then_some(Holder::Own));
+                }
+                let stored = storage.get(relation, &entry.key)?;
                 Ok(stored.map(|stored| Holder::Stored(stored.bytes)))
             }
         }

@@ -5,7 +5,7 @@ use phantom_base::{Error, Set, sqlstate};
 use phantom_types::{Datum, SessionFormat, codec};
 
 use super::shown_values;
-use crate::bound::{Command, Expr};
+use crate::bound::{Command, Expr, Query};
 use crate::catalog::{Deferral, ForeignKey, Table};
 
 /// Where the parents of a foreign key's rows are: under a primary key, or in a unique index.
@@ -150,6 +150,15 @@ impl Concerns {
             }
             Command::Update { assignments } => Self::of_update(table, assignments),
         }
+    }
+
+    /// Of all writes of a statement over its tables.
+    pub fn of_statement(query: &Query, tables: &[Arc<Table>]) -> Self {
+        let of = |it: &Query| Some(Self::of(tables.get(usize::from(it.target))?, &it.command));
+        query.writes().filter_map(of).fold(Self::default(), |all, one| Self {
+            parents: all.parents || one.parents,
+            children: all.children || one.children,
+        })
     }
 
     fn of_update(table: &Table, assignments: &[(u16, Expr)]) -> Self {

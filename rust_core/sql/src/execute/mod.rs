@@ -24,7 +24,7 @@ mod spill;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use check::check_row;
+pub(crate) use check::{check_row, generate};
 pub use explain::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use fragment::{Finished, Fragment, FragmentInput, Step};
 pub use op::{Exchange, Gathered, Neighbours, VectorSearch};

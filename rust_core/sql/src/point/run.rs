@@ -12,7 +12,8 @@ use crate::execute::entries::{Entry, KeptIndex};
 use crate::execute::foreign::{missing_parent, mixed_nulls};
 use crate::execute::scalar::{Columns, NoColumns, Scope};
 use crate::execute::{
-    RowWrite, Seen, StoredRow, changed_twice, check_row, check_same_key, duplicate_key, key_of,
+    RowWrite, Seen, StoredRow, changed_twice, check_row, check_same_key, duplicate_key, generate,
+    key_of,
 };
 
 /// Bytes that are copied in a step.
@@ -273,6 +274,13 @@ impl PointRun<'_> {
         Ok(())
     }
 
+    /// A new row with its generated columns, if its table's constraints accept it.
+    fn completed(&self, mut row: Vec<Datum>) -> Result<Vec<Datum>> {
+        generate(&self.plan.query.generated, &mut row, self.eval)?;
+        check_row(self.table(), &self.plan.query.checks, &row, self.eval)?;
+        Ok(row)
+    }
+
     fn old_row(&self, stored: &StoredRow) -> Result<Vec<Datum>> {
         let layout = &self.plan.layout;
         layout.open(&stored.bytes)?.values(layout.defaults())
@@ -303,8 +311,7 @@ impl PointRun<'_> {
                 self.return_row(old.as_slice(), effect)
             }
             Command::Update { assignments } => {
-                let new = updated((&old, old.as_slice()), assignments, scope)?;
-                check_row(table, &self.plan.query.checks, &new, self.eval)?;
+                let new = self.completed(updated((&old, old.as_slice()), assignments, scope)?)?;
                 let key = key.to_vec();
                 assert_eq!(key_of(table, &new)?, key, "a point plan leaves its key as it is");
                 self.leave(&old, &key, Some(&new), effect)?;
@@ -352,8 +359,7 @@ impl PointRun<'_> {
         for (at, exprs) in insert.rows.iter().enumerate() {
             let values: Result<Vec<Datum>> =
                 exprs.iter().map(|expr| scope.value(expr, &NoColumns)).collect();
-            let values = values?;
-            check_row(table, &self.plan.query.checks, &values, self.eval)?;
+            let values = self.completed(values?)?;
             let key = if table.primary_key.is_empty() {
                 let hidden = hidden_keys.get(at).ok_or_else(|| {
                     Error::internal("a table without a key needs a hidden key for each row")
@@ -479,8 +485,7 @@ impl PointRun<'_> {
         {
             return Ok(None);
         }
-        let new = updated((&old, &both), &update.assignments, scope)?;
-        check_row(self.table(), &self.plan.query.checks, &new, self.eval)?;
+        let new = self.completed(updated((&old, &both), &update.assignments, scope)?)?;
         check_same_key(self.table(), &new, &key_of(self.table(), &old)?)?;
         Ok(Some(new))
     }

@@ -14,7 +14,7 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format, is_temporary,
 use super::write::Out;
 use super::{Step, TableName, Written};
 use crate::bound::Expr;
-use crate::catalog::{CatalogSnapshot, Distribution, SHARD_COUNT_MAX, Sharding, Table};
+use crate::catalog::{CatalogSnapshot, Column, Distribution, SHARD_COUNT_MAX, Sharding, Table};
 use crate::execute::scalar::{NoColumns, Scope};
 use crate::system::NOBODYS;
 
@@ -425,7 +425,12 @@ fn distribution_column(table: &Table, name: &Datum) -> Result<u16> {
         return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
     };
     let message = format!("cannot distribute table \"{}\" by column \"{name}\"", table.name);
-    let ty = table.column(attnum).expect("it was just found").ty;
+    let Column { ty, ref generated, .. } = *table.column(attnum).expect("it was just found");
+    if generated.is_some() {
+        let message = format!("cannot distribute relation: {}", table.name);
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+            .with_detail("Distribution column must not use GENERATED ALWAYS AS (...) STORED."));
+    }
     if ty.element().unwrap_or(ty) == TypeId::JSON {
         return Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message)
             .with_detail(format!("Type {} has no hash function.", ty.sql_name()))
@@ -451,7 +456,7 @@ fn hidden_name(table: &Table) -> String {
 
 /// The steps that copy a table's rows. No value changes, so foreign keys are not checked again.
 fn copying(table: &Table) -> [Step; 2] {
-    let columns = table.columns.iter().filter(|column| !column.is_dropped);
+    let columns = table.columns.iter().filter(|column| column.is_writable());
     let columns = columns.map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
     let (schema, name) = (quoted(&table.schema), quoted(&table.name));
     let hidden = format!("{schema}.{}", quoted(&hidden_name(table)));

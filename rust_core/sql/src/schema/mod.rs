@@ -210,6 +210,11 @@ pub struct CreateTable {
     pub prefixes: KeyPrefixes,
     /// Its option `phantom.search_mapping`.
     pub search_mapping: Option<String>,
+    /// The tables that LIKE copies from.
+    pub like: Vec<TableName>,
+    /// The comments that LIKE copies. In place of an OID, each has 0 for a column, or the 1-based position of its
+    /// index or CHECK constraint.
+    pub comments: Vec<Comment>,
     /// Where its name stands in the text, for errors; 0 is not told.
     pub position: u32,
 }
@@ -346,6 +351,8 @@ pub enum Action {
         name: String,
         /// IF EXISTS.
         if_exists: bool,
+        /// CASCADE.
+        cascades: bool,
     },
     /// SET DEFAULT, or DROP DEFAULT, of a column.
     SetDefault(String, Option<String>),

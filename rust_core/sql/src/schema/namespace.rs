@@ -13,6 +13,8 @@ pub enum NamespaceChange {
         name: String,
         /// IF NOT EXISTS.
         if_not_exists: bool,
+        /// The role of AUTHORIZATION.
+        owner: Option<String>,
     },
     /// ALTER SCHEMA .. RENAME TO: its name, and the new one.
     Rename([String; 2]),
@@ -100,8 +102,9 @@ impl NamespaceChange {
 
     pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
         match self {
-            Self::Create { name, if_not_exists } => {
-                out.array(3)?.str("create_schema")?.str(name)?.bool(*if_not_exists)?;
+            Self::Create { name, if_not_exists, owner } => {
+                let owner = owner.as_ref().and_then(|owner| catalog.role(owner));
+                out.encode(("create_schema", name, if_not_exists, owner.map(|role| role.oid)))?;
             }
             Self::Rename([name, new]) => {
                 out.array(3)?.str("rename_schema")?.str(name)?.str(new)?;

@@ -32,11 +32,16 @@ impl SchemaChange {
             Self::CreateTable(create) => {
                 let may = asked.may_create(&create.name.0);
                 may.map_err(|error| error.with_position(create.position))?;
+                create.like.iter().try_for_each(|source| asked.may(source, Right::Select))?;
                 asked.may_refer(&create.foreign_keys)
             }
             Self::CreateView(create) => {
                 asked.may_create(&create.name.0)?;
                 asked.owns(Some(&create.name), Kind::View)
+            }
+            Self::Namespace(NamespaceChange::Create { owner: Some(owner), .. }) => {
+                asked.may_make_schemas()?;
+                asked.may_become(owner)
             }
             Self::CreateSequence(create) => asked.may_create(&create.name.0),
             Self::AlterSequence(alter) => asked.owns(alter.names.first(), Kind::Sequence),

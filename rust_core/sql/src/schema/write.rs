@@ -135,7 +135,7 @@ impl CreateView {
 impl CreateTable {
     fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
         let (schema, name) = &self.name;
-        out.array(12)?.str("create_table")?.str(schema)?.str(name)?;
+        out.array(13)?.str("create_table")?.str(schema)?.str(name)?;
         out.array(self.columns.len() as u64)?;
         for column in &self.columns {
             column.write(out)?;
@@ -163,7 +163,8 @@ impl CreateTable {
         self.checks.iter().try_for_each(|check| check.write(out))?;
         out.bool(self.if_not_exists)?;
         self.prefixes.write(out)?;
-        out.encode(&self.search_mapping).map(drop)
+        out.encode(&self.search_mapping)?.array(self.comments.len() as u64)?;
+        self.comments.iter().try_for_each(|comment| comment.write(out))
     }
 }
 
@@ -264,8 +265,8 @@ impl Action {
                 };
                 out.bool(*if_not_exists)?;
             }
-            Self::DropColumn { name, if_exists } => {
-                out.array(3)?.str("drop_column")?.str(name)?.bool(*if_exists)?;
+            Self::DropColumn { name, if_exists, cascades } => {
+                out.encode(("drop_column", name, if_exists, cascades))?;
             }
             Self::SetDefault(name, default) => {
                 out.array(3)?.str("set_default")?.str(name)?;

@@ -71,10 +71,9 @@ impl Prepared {
     /// makes no difference.
     pub fn switched(&self, constraints: &Constraints) -> Option<Self> {
         let Body::Query(planned) = &self.body else { return None };
-        if matches!(
-            planned.query.command,
-            Command::Select | Command::Settle(_) | Command::Analyze(_)
-        ) {
+        if !planned.query.is_write()
+            || matches!(planned.query.command, Command::Settle(_) | Command::Analyze(_))
+        {
             return None;
         }
         let switched = constraints.switched(&planned.tables);

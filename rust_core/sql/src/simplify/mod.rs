@@ -6,7 +6,7 @@
 //! - `semi_join`: EXISTS and IN among the conditions of WHERE become joins that keep rows with a partner,
 //!   NOT EXISTS those without.
 //! - `push_down`: conditions move into subqueries of FROM that lock rows, and into LATERAL items of outer joins.
-//! - A query of WITH that is named once, in FROM, stands where it is named, unless it locks rows.
+//! - A query of WITH that is named once, in FROM, stands where it is named, unless it locks or writes rows.
 //!
 //! Relations have one number in the whole statement, so parts move without being renamed.
 
@@ -30,11 +30,11 @@ pub fn simplify(query: &mut Query) {
     semi_join::semi_join(query);
 }
 
-/// Forgets the queries of WITH that nothing names: they are not looked at, whatever is in them.
+/// Forgets the queries of WITH that nothing names, unless they write.
 pub fn forget_unnamed(query: &mut Query) {
     for at in (0..query.with.len()).rev() {
         let common = query.with.remove(at);
-        if references(query, common.number) > 0 {
+        if common.query.is_write() || references(query, common.number) > 0 {
             query.with.insert(at, common);
         }
     }
@@ -110,6 +110,7 @@ fn place_common(query: &mut Query) {
         let common = query.with.remove(at);
         let is_movable = references(query, common.number) == 1
             && common.recursion.is_none()
+            && !common.query.is_write()
             && !common.query.draws()
             && !common.query.has_locks();
         let place = if is_movable { place_of(query, common.number) } else { None };

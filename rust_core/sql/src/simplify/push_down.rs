@@ -64,8 +64,7 @@ fn move_conditions(filter: &mut Option<Expr>, relation: u16, inside: &mut Query)
     inside.filter = all_of(conjuncts(inside.filter.take()).into_iter().chain(moved).collect());
 }
 
-/// Moves conditions with subqueries from ON of a left join into its right side, if that is LATERAL. The binder
-/// has checked that they read that side alone.
+/// Moves conditions with subqueries from ON of a left join into its right side, if that is LATERAL.
 pub(super) fn into_lateral_items(query: &mut Query) {
     let mut pending: Vec<&mut JoinTree> = query.from.iter_mut().collect();
     while let Some(tree) = pending.pop() {

@@ -332,7 +332,8 @@ pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             };
             let more = [
                 ("attnotnull", column.not_null.into()),
-                ("atthasdef", sequences::default(catalog, column).is_some().into()),
+                ("atthasdef", sequences::has_definition(catalog, column).into()),
+                ("attgenerated", if column.generated.is_some() { "s" } else { "" }.into()),
                 ("attidentity", identity.into()),
                 ("attisdropped", column.is_dropped.into()),
             ];

@@ -111,7 +111,11 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 let array = if ty.is_array() { "_" } else { "" };
                 (&*of.schema, format!("{array}{}", of.name))
             });
-            let texts = identity(catalog, column);
+            let mut texts = identity(catalog, column);
+            if let Some(formula) = &column.generated {
+                texts.push(("is_generated", "ALWAYS".to_owned()));
+                texts.push(("generation_expression", catalog.shown(&formula.text(table, false))));
+            }
             let own_collation = match column.collation {
                 Collation::Default if ty == TypeId::NAME => Some(Collation::C.name()),
                 Collation::Default => None,

@@ -27,6 +27,11 @@ pub(super) fn default(catalog: &CatalogSnapshot, column: &Column) -> Option<Stri
     }
 }
 
+/// Whether a column has a row in `pg_attrdef`, which also holds generation expressions.
+pub(super) fn has_definition(catalog: &CatalogSnapshot, column: &Column) -> bool {
+    column.generated.is_some() || default(catalog, column).is_some()
+}
+
 /// The text of a column's DEFAULT with names in place of OIDs, as seen with the default search path.
 pub(super) fn named_default(catalog: &CatalogSnapshot, column: &Column) -> Option<String> {
     let mut text = catalog.shown(&default(catalog, column)?);
@@ -75,7 +80,8 @@ pub fn sequence_of(column: &Column) -> Option<u32> {
 pub fn pg_attrdef(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         for (attnum, column) in (1..).zip(&table.columns) {
-            if let Some(mut text) = default(catalog, column) {
+            let generated = column.generated.as_ref().map(|formula| formula.text(table, false));
+            if let Some(mut text) = generated.or_else(|| default(catalog, column)) {
                 if let Some(sequence) = sequence_of(column) {
                     // Its name is a matter of who asks.
                     text = format!("nextval('{sequence}'::regclass)");
@@ -108,11 +114,15 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     };
     for table in catalog.tables() {
         for (attnum, column) in (1..).zip(&table.columns) {
-            if default(catalog, column).is_none() {
+            if !has_definition(catalog, column) {
                 continue;
             }
             let own = (DEFAULTS, default_of(table.oid, attnum));
-            add(own, (table.oid, attnum.into()), "a")?;
+            add(
+                own,
+                (table.oid, attnum.into()),
+                if column.generated.is_some() { "i" } else { "a" },
+            )?;
             for relation in sequence_of(column).into_iter().chain(column.default_relations()) {
                 add(own, (relation, 0), "n")?;
             }

@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::{Datum, EvalContext, Kernel, SequenceBounds, sequences};
+use crate::{Datum, EvalContext, Kernel, Notification, SequenceBounds, sequences};
 
 pub(crate) const NOW: Kernel = Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.transaction_time)));
 pub(crate) const STATEMENT_TIMESTAMP: Kernel =
@@ -11,14 +11,11 @@ pub(crate) const CURRENT_DATABASE: Kernel =
     Kernel::scalar(|_, cx| Ok(Datum::Text(cx.database.clone())));
 pub(crate) const PGSQL_VERSION: Kernel =
     Kernel::scalar(|_, cx| Ok(Datum::Text(cx.server_version.clone())));
-/// Of version 4 (RFC 9562): all but six bits are random.
-pub(crate) const GEN_RANDOM_UUID: Kernel = Kernel::scalar(|_, cx| {
-    let mut uuid = [0; 16];
-    uuid[..8].copy_from_slice(&cx.draws.next_u64().to_be_bytes());
-    uuid[8..].copy_from_slice(&cx.draws.next_u64().to_be_bytes());
-    uuid[6] = uuid[6] & 0x0F | 0x40;
-    uuid[8] = uuid[8] & 0x3F | 0x80;
-    Ok(Datum::Uuid(uuid))
+/// `pg_notify(channel, payload)`. The session sends it when its transaction commits.
+pub(crate) const PG_NOTIFY: Kernel = Kernel::scalar(|args, cx| {
+    let text = |at: usize| if let Datum::Text(text) = &args[at] { text } else { "" };
+    cx.draws.sequences.notify(Notification::new(text(0), text(1))?)?;
+    Ok(Datum::text(""))
 });
 /// Of a sequence that is named by its OID.
 pub(crate) const NEXTVAL: Kernel = Kernel::scalar(|args, cx| match args {

@@ -38,6 +38,12 @@ impl Numeric {
         Self::from_big(square_root(&self.big().expect("finite"), scale, meter)?)
     }
 
+    /// The square root of a finite number that is not negative, at that number's own scale.
+    pub fn sqrt_at_own_scale(&self) -> Result<Self> {
+        let Some(big) = self.big().filter(|_| self.signum() >= 0) else { return Ok(Self::NAN) };
+        Self::from_big(square_root(&big, self.scale().into(), &Meter::default())?)
+    }
+
     /// `self ^ exponent`. 2201F where there is no real result, 22003 where it is too long.
     pub fn power(&self, exponent: &Self, meter: &Meter) -> Result<Self> {
         if self.is_nan() {

@@ -5,6 +5,7 @@ use phantom_base::sync::Arc;
 use phantom_sql::statement::Prepared;
 use phantom_types::{Batch, Datum};
 
+use super::Notified;
 use crate::scram::{NONCE_BYTES, Verifier};
 
 /// Work that a session delegates to its driver. At most one request awaits an outcome; the variants
@@ -58,6 +59,10 @@ pub enum Request {
     Release(usize),
     /// Release all session-level advisory locks.
     Unlock,
+    /// The session has begun to listen on some channel, or listens on none any more.
+    Listening(bool),
+    /// Pass the notifications of a committed transaction to all other sessions of the cluster.
+    Notify(Arc<Notified>),
     /// Report a failed password authentication for this role.
     WrongPassword(String),
     /// Cancel the running statement of another session. This session closes.

@@ -36,3 +36,4 @@ pub use message::{Login, Outcome, Piece, Progress, Request};
 pub use refusal::Refusal;
 pub use session::{Identity, PgSession};
 pub use startup::Admission;
+pub use utility::Notified;

@@ -68,6 +68,8 @@ struct Savepoint {
     name: String,
     /// The settings as they were then; `None` if none has changed before the next savepoint, or at all.
     settings: Option<Box<Settings>>,
+    /// See `Notifications::mark`.
+    notified: usize,
 }
 
 impl Transaction {
@@ -211,6 +213,11 @@ impl PgSession {
         }
         if matches!(statement.body, Body::Lock(_)) && self.transaction.block == Block::None {
             return Some(outside_block("LOCK TABLE"));
+        }
+        if let Body::Query(_) = statement.body
+            && let Err(error) = self.notifications.check_size()
+        {
+            return Some(error);
         }
         if !self.settings.is_read_only() {
             return None;
@@ -391,7 +398,8 @@ impl PgSession {
             let message = format!("a transaction can have at most {SAVEPOINTS_MAX} savepoints");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        self.transaction.savepoints.push(Savepoint { name: name.to_owned(), settings: None });
+        let (name, notified) = (name.to_owned(), self.notifications.mark());
+        self.transaction.savepoints.push(Savepoint { name, settings: None, notified });
         self.transaction.is_known = true;
         self.settings.nest(true);
         self.tell(Request::Savepoint);
@@ -416,6 +424,7 @@ impl PgSession {
             self.put_settings_back(*settings);
         }
         let savepoint = self.transaction.savepoints.last_mut().expect("the caller has found it");
+        self.notifications.roll_back_to(savepoint.notified);
         if let Some(settings) = savepoint.settings.take() {
             self.put_settings_back(*settings);
         }
@@ -441,6 +450,7 @@ impl PgSession {
     /// Rolls back the transaction's writes and settings.
     fn roll_back(&mut self) {
         self.transaction.is_undone = true;
+        self.notifications.roll_back_to(0);
         if std::mem::take(&mut self.transaction.is_known) {
             self.drop_portals();
             self.tell(Request::Rollback);
@@ -456,6 +466,7 @@ impl PgSession {
         self.keep_cursors();
         self.drop_portals();
         self.end_clearing();
+        self.commit_notifications();
         let Transaction { chains, is_undone, told, settings_before, .. } =
             std::mem::take(&mut self.transaction);
         self.transaction.told = told;
@@ -480,6 +491,7 @@ impl PgSession {
         self.skipping = false;
         if !self.is_in_block() {
             self.end_transaction();
+            self.write_notifications();
         }
         self.tell_of_settings();
         let status = self.transaction.status();

@@ -6,12 +6,14 @@
 mod announcements;
 mod change_text;
 mod changes;
+mod notifications;
 mod shards;
 
 use phantom_base::{GroupId, Nanos, NodeId};
 use phantom_raft::{BarrierOutcome, Done, Event};
 
 pub use self::announcements::Announcements;
+pub use self::notifications::Relay;
 use super::adapters::refusal;
 use super::{NodeCore, Purpose};
 use crate::control;
@@ -195,7 +197,7 @@ impl NodeCore {
     pub(super) fn receive(&mut self, received: Received) {
         let Received { from, section, bytes } = received;
         if section == Section::Control {
-            if !self.take_cancel(&bytes) {
+            if !self.take_cancel(&bytes) && !self.take_notifications(from, &bytes) {
                 self.pending.control.push((from, bytes));
             }
             return;

@@ -61,7 +61,10 @@ use phantom_base::{GroupId, NodeId, Timestamp};
 
 use phantom_types::SequenceNews;
 
-use crate::cbor::{Out, Read, WRITES, Written, counted, expect_fields, list, read_txn};
+use crate::cbor::{
+    Out, Read, WRITES, Written, counted, expect_fields, list, read_notifications, read_txn,
+    write_notifications,
+};
 use crate::leader::work::Visit;
 use crate::leader::work::{ANY_TERM, FlowId, Fragment, Kept, Reply, Rows, ToLeader};
 use part::{
@@ -226,14 +229,20 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
                 write_stamps(intents.iter().map(|at| at.0), out)?;
             }
         }
-        Reply::Sequences(SequenceNews { drawn, set, signals: _ }) => {
-            out.array(4)?.u8(8)?.u64(flow)?.array(drawn.len() as u64)?;
+        Reply::Sequences(SequenceNews { drawn, set, signals: _, notifications }) => {
+            out.array(4 + u64::from(!notifications.is_empty()))?
+                .u8(8)?
+                .u64(flow)?
+                .array(drawn.len() as u64)?;
             for (sequence, value) in drawn {
                 out.array(2)?.u32(*sequence)?.i64(*value)?;
             }
             out.array(set.len() as u64)?;
             for (sequence, value, is_called) in set {
                 out.array(3)?.u32(*sequence)?.i64(*value)?.bool(*is_called)?;
+            }
+            if !notifications.is_empty() {
+                write_notifications(notifications, out)?;
             }
         }
         Reply::Failed(error) => {
@@ -297,7 +306,7 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
             let intents = intents.into_iter().map(Timestamp).collect();
             Reply::Kept(Box::new(Kept { count, read_ts, writes, grant, intents }))
         }
-        (8, 4) => {
+        (8, 4 | 5) => {
             let drawn = list(&mut input, |input| {
                 expect_fields(input, 2)?;
                 Ok((input.u32()?, input.i64()?))
@@ -306,7 +315,9 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
                 expect_fields(input, 3)?;
                 Ok((input.u32()?, input.i64()?, input.bool()?))
             })?;
-            Reply::Sequences(SequenceNews { drawn, set, signals: Vec::new() })
+            let notifications =
+                if fields > 4 { read_notifications(&mut input)? } else { Vec::new() };
+            Reply::Sequences(SequenceNews { drawn, set, signals: Vec::new(), notifications })
         }
         (tag, _) => return Err(Wrong::message(format!("reply {tag} of {fields} fields"))),
     };

@@ -342,6 +342,7 @@ fn needs(objects: &OwnObjects) -> u64 {
             of_search
                 | of_vectors
                 | of_keys
+                | if table.has_generated() { crate::APPLICATION_SQL } else { 0 }
                 | of_shards
                 | of_types
                 | of_indexes

@@ -8,12 +8,14 @@
 //! locks     a session's advisory locks and their counts
 //! activity  `pg_stat_activity`, `pg_locks`, and signals between sessions
 //! tables    LOCK TABLE
+//! notifications  LISTEN and NOTIFY
 //! keys      idempotency keys, which a transaction takes before it reads rows
 //! ```
 
 mod activity;
 mod keys;
 pub mod locks;
+pub mod notifications;
 pub mod tables;
 
 use phantom_base::sync::Arc;

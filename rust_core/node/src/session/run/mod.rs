@@ -29,12 +29,12 @@ use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
 use super::state::{Again, Running};
 use super::{Below, SessionId, Sessions, plans};
-use crate::ANALYSES;
 use crate::gateway::{Delivery, Input, Start};
 use crate::leader::is_stale_schema;
 use crate::leader::work::{Call, Query, Work};
 use crate::replication::refuse_unnamed;
 use crate::span::Request;
+use crate::{ANALYSES, APPLICATION_SQL};
 pub(super) use here::LocalRun;
 
 /// The limit on how often a statement is bound again after schema changes.
@@ -140,6 +140,11 @@ impl Sessions {
         planned: &Arc<Planned>,
         parameters: &[Datum],
     ) {
+        if planned.has_application_sql
+            && let Err(refused) = refuse_unnamed(APPLICATION_SQL, below.leaders.named_by_all())
+        {
+            return self.fail_running(below, id, refused.told());
+        }
         if self.begin_cluster_call(below, id, planned) || self.begin_planned(below, id, planned) {
             return;
         }

@@ -9,7 +9,7 @@
 //!            with, locks, distinct_on, windows, checks, indexes, dependents, switched, analysis]  [[number, query]..],
 //!            [[relation, strength, taken]..], [target..], [window..], [[name, expr]..], [[index, [expr..], condition]..],
 //!            [[table, checks, [[attnum, expr]..]]..], [foreign key..] and [json, times, summary, [[relation, name, [column..]]..]],
-//!            as far as there are some
+//!            then target, with_ties and the generated [[attnum, expr]..], which may also end a dependent; as far as there are some
 //! command   [0] select | [1, rows, skip_conflicts] insert, then [excluded, [[attnum, expr]..], filter] for DO UPDATE, then [index..] of ON CONFLICT | [2, [[attnum, expr]..]] update | [3] delete | [4, [rule..]] enforce | [5, [foreign key..]] settle
 //! relation  [table, version]                 from  [0, relation] | [1, kind, left, right, on] | [2, relation, types, rows]
 //! rows      [0, nested] | [1, values] | [2, operation, all, queries] | [3, number] | [4, [[procedure, arguments, types]..], counted] | [5, fragment]

@@ -25,7 +25,7 @@ pub(super) struct Reader<'a> {
 impl Reader<'_> {
     pub fn query(&mut self) -> Read<Query> {
         let fields = self.count()?;
-        if !(12..=21).contains(&fields) {
+        if !(12..=24).contains(&fields) {
             return Err(wrong(format!("a query of {fields} fields")));
         }
         let format = self.input.u32()?;
@@ -43,20 +43,11 @@ impl Reader<'_> {
             grouping: self.maybe(Self::grouping)?,
             targets: self.list(Self::target)?,
             distinct: self.input.bool()?,
-            distinct_on: Vec::new(),
             sort: self.sort()?,
             limit: self.maybe(Self::expr)?,
             offset: self.maybe(Self::expr)?,
             parameters: self.list(Self::type_id)?,
-            with: Vec::new(),
-            windows: Vec::new(),
-            locks: Vec::new(),
-            checks: Vec::new(),
-            indexes: Vec::new(),
-            dependents: Vec::new(),
-            switched: Vec::new(),
-            analysis: None,
-            number: 0,
+            ..Query::select(Vec::new(), Vec::new())
         };
         let with = if fields > 12 { self.list(Self::common)? } else { Vec::new() };
         let locks = if fields > 13 { self.list(Self::lock)? } else { Vec::new() };
@@ -66,15 +57,23 @@ impl Reader<'_> {
         let indexes = if fields > 17 { self.list(Self::index)? } else { Vec::new() };
         let dependents = if fields > 18 { self.list(Self::dependent)? } else { Vec::new() };
         let switched = if fields > 19 { self.numbers()? } else { Vec::new() };
-        let analysis = if fields > 20 { Some(self.analysis()?) } else { None };
+        let analysis = if fields > 20 { self.maybe(Self::analysis)? } else { None };
+        let target = if fields > 21 { self.input.u16()? } else { 0 };
+        let with_ties = fields > 22 && self.input.bool()?;
+        let generated = if fields > 23 { self.assignments()? } else { Vec::new() };
         let query = Query { with, windows, distinct_on, locks, checks, indexes, ..query };
-        Ok(Query { dependents, switched, analysis, ..query })
+        Ok(Query { dependents, switched, analysis, target, with_ties, generated, ..query })
     }
 
     fn dependent(&mut self) -> Read<Dependent> {
-        self.array_of(3)?;
+        let fields = self.count()?;
+        if !matches!(fields, 3 | 4) {
+            return Err(wrong(format!("a dependent table of {fields} fields")));
+        }
         let (table, checks) = (self.input.u32()?, self.list(Self::check)?);
-        Ok(Dependent { table, checks, defaults: self.assignments()? })
+        let defaults = self.assignments()?;
+        let generated = if fields > 3 { self.assignments()? } else { Vec::new() };
+        Ok(Dependent { table, checks, defaults, generated })
     }
 
     fn analysis(&mut self) -> Read<Analysis> {

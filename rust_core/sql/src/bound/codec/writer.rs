@@ -30,6 +30,9 @@ impl Writer {
             query.dependents.is_empty(),
             query.switched.is_empty(),
             query.analysis.is_none(),
+            query.target == 0,
+            !query.with_ties,
+            query.generated.is_empty(),
         ];
         let fields = 12 + last.iter().rposition(|is_empty| !is_empty).map_or(0, |at| at as u64 + 1);
         self.out.array(fields)?.u32(FORMAT)?;
@@ -92,15 +95,28 @@ impl Writer {
         }
         if fields > 18 {
             self.list(&query.dependents, |w, dependent| {
-                w.out.array(3)?.u32(dependent.table)?;
+                let has_generated = !dependent.generated.is_empty();
+                w.out.array(3 + u64::from(has_generated))?.u32(dependent.table)?;
                 w.list(&dependent.checks, Self::check)?;
-                w.assignments(&dependent.defaults)
+                w.assignments(&dependent.defaults)?;
+                if has_generated { w.assignments(&dependent.generated) } else { Ok(()) }
             })?;
         }
         if fields > 19 {
             self.numbers(&query.switched)?;
         }
-        query.analysis.iter().try_for_each(|analysis| self.analysis(analysis))
+        match &query.analysis {
+            Some(analysis) => self.analysis(analysis)?,
+            None if fields > 20 => drop(self.out.null()?),
+            None => {}
+        }
+        if fields > 21 {
+            self.out.u16(query.target)?;
+        }
+        if fields > 22 {
+            self.out.bool(query.with_ties)?;
+        }
+        if fields > 23 { self.assignments(&query.generated) } else { Ok(()) }
     }
 
     fn analysis(&mut self, analysis: &Analysis) -> Written {

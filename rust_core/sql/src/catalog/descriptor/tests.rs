@@ -194,7 +194,7 @@ fn bytes_that_are_cut_or_newer_are_refused_by_name() {
         assert_eq!(error.sqlstate, sqlstate::DATA_CORRUPTED);
     }
     let mut newer = bytes;
-    newer[1] = 7;
+    newer[1] = 20;
     let error = Table::decode(&newer).expect_err("newer");
     assert_eq!(error.sqlstate, sqlstate::FEATURE_NOT_SUPPORTED);
 }

@@ -19,6 +19,11 @@ impl Builder<'_> {
         let mut inputs = self.inputs.clone();
         for common in &self.query.with {
             let types = visible_types(&common.query);
+            if common.query.is_write() {
+                let rows = CommonRows::empty(&types, &inputs.memory);
+                inputs.common.insert(common.number, (rows, types));
+                continue;
+            }
             let builder = Builder { query: &common.query, inputs: &inputs, eval: self.eval };
             let mut input: Box<dyn Operator> =
                 Box::new(Append::new(vec![builder.select()?], types.clone()));

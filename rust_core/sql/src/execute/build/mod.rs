@@ -9,6 +9,7 @@ mod derived;
 mod each;
 mod lock;
 mod scan;
+mod several;
 mod subquery;
 mod window;
 mod write;
@@ -161,7 +162,7 @@ impl Builder<'_> {
         let is_ordered = !query.sort.is_empty();
         let is_streaming =
             !is_ordered && !query.distinct && query.grouping.is_none() && query.windows.is_empty();
-        let wanted = limit.map(|limit| limit.saturating_add(offset));
+        let wanted = limit.filter(|_| !query.with_ties).map(|limit| limit.saturating_add(offset));
         let rows = wanted.and_then(|wanted| usize::try_from(wanted).ok());
         let rows = rows.filter(|rows| *rows < BATCH_ROWS);
         let order = Order::of(query).filter(|_| rows.is_some());
@@ -224,7 +225,8 @@ impl Builder<'_> {
         limit: Option<u64>,
     ) -> Box<dyn Operator> {
         let is_all = offset == 0 && limit.is_none();
-        let cut = if is_all { input } else { Box::new(Limit::new(input, offset, limit)) };
+        let ties = if self.query.with_ties { self.query.sort.clone() } else { Vec::new() };
+        let cut = if is_all { input } else { Box::new(Limit::new(input, offset, limit, ties)) };
         self.counted(Role::Limit, cut)
     }
 
@@ -303,6 +305,9 @@ impl Builder<'_> {
         let sides = Sides { left: &left_shape, right: &right_shape };
         let (residual_shape, residual_columns) = sides.of(&of_pairs);
         let (shape, output) = sides.of(needed);
+        let (nested, residual): (Vec<&Expr>, Vec<&Expr>) =
+            residual.iter().copied().partition(|condition| condition.has_subquery());
+        let (subqueries, nested_shape) = self.subquery_values(&nested, residual_shape.clone())?;
         let left_keys = keys.iter().map(|(left, _)| *left);
         let right_keys = keys.iter().map(|(_, right)| *right);
         let join = HashJoin::new(JoinParts {
@@ -317,7 +322,9 @@ impl Builder<'_> {
             right,
             left_types: left_shape.types().to_vec(),
             right_types: right_shape.types().to_vec(),
-            residual: self.conditions(residual, &residual_shape)?,
+            residual: self.conditions(&residual, &residual_shape)?,
+            nested: self.conditions(&nested, &nested_shape)?,
+            subqueries,
             residual_columns,
             output,
         });

@@ -6,8 +6,8 @@ use phantom_types::TypeId;
 use super::derived::parameterized;
 use super::{Builder, Built};
 use crate::bound::{Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, Target};
-use crate::execute::op::{MemberColumn, SubqueryColumn, SubqueryParts};
-use crate::execute::program::{Source, is_equality, same_keys};
+use crate::execute::op::{MemberColumn, SubqueryColumn, SubqueryParts, SubqueryValues};
+use crate::execute::program::{Shape, Source, is_equality, same_keys};
 
 impl Builder<'_> {
     /// Adds a column for each query in some expressions to the rows that these are over.
@@ -26,6 +26,21 @@ impl Builder<'_> {
             }
         }
         Ok(built)
+    }
+
+    /// Like `with_subqueries`, for rows that an operator supplies itself. `None` without subqueries.
+    pub(super) fn subquery_values(
+        &self,
+        exprs: &[&Expr],
+        shape: Shape,
+    ) -> Result<(Option<SubqueryValues>, Shape)> {
+        if !exprs.iter().any(|expr| expr.has_subquery()) {
+            return Ok((None, shape));
+        }
+        let slot = SubqueryValues::slot();
+        let input = (Box::new(slot.clone()) as _, shape);
+        let (output, shape) = self.with_subqueries(exprs.iter().copied(), input)?;
+        Ok((Some(SubqueryValues::new(slot, output)), shape))
     }
 
     fn with_subquery(

@@ -4,16 +4,19 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 
 use super::{Builder, Built, First, Inputs};
-use crate::bound::{Command, Expr, Insert, Query, Upsert};
+use crate::bound::{Command, Expr, ExprKind, Insert, Query, Upsert};
 use crate::catalog::Table;
-use crate::execute::entries::Indexes;
+use crate::execute::entries::{EarlierWrites, Indexes};
 use crate::execute::foreign::{Concerns, ParentKey};
 use crate::execute::op::{
     Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, Modify, ModifyParts, NewRows,
-    References, Taken, Writer,
+    References, Returning, Taken, Writer,
 };
 use crate::execute::plan::plan;
 use crate::execute::program::{Program, Shape, Source, same_form};
+
+/// A writer, and the shape of the rows that its RETURNING is over.
+type ShapedWriter = (Box<dyn Writer>, Shape);
 
 impl Builder<'_> {
     /// The operators of a write; their columns are those of RETURNING.
@@ -23,33 +26,56 @@ impl Builder<'_> {
     pub fn write(&self, query: &Arc<Query>, hidden_keys: Vec<[u8; 12]>) -> Result<Box<dyn Writer>> {
         let inputs = self.with_common()?;
         let builder = Builder { inputs: &inputs, ..*self };
+        let Inputs { tables, formulas, locked, defers, .. } = self.inputs;
+        let writer = match &query.command {
+            _ if query.has_writes_in_with() => builder.several_writes(query, hidden_keys)?,
+            Command::Enforce(rules) => builder.enforce(self.target()?, rules)?,
+            Command::Analyze(columns) => Box::new(Analyze::new(self.target()?, columns)),
+            Command::Settle(_) => {
+                Box::new(References::settling(query, (tables, formulas), locked.clone()))
+            }
+            _ => builder.one_write(query, hidden_keys, &EarlierWrites::default())?,
+        };
+        if !Concerns::of_statement(query, tables).any() {
+            return Ok(writer);
+        }
+        let how = (locked.clone(), *defers);
+        Ok(Box::new(References::new(Some(writer), query, (tables, formulas), how)))
+    }
+
+    /// The table that the query writes.
+    fn target(&self) -> Result<&Arc<Table>> {
+        let query = self.query;
         let is_plain = query.grouping.is_none()
             && !query.distinct
             && query.sort.is_empty()
             && query.limit.is_none()
             && query.offset.is_none()
             && query.targets.iter().all(|target| !target.hidden);
-        let table = self.inputs.tables.first().filter(|_| is_plain);
-        let table = table.ok_or_else(|| Error::internal("a write of this form is not made"))?;
-        let writer = match &query.command {
-            Command::Select => return Err(Error::internal("a SELECT writes nothing")),
-            Command::Insert(insert) => builder.insert(table, insert, (query, hidden_keys))?,
-            Command::Update { assignments } => builder.modify(table, Some(assignments))?,
-            Command::Delete => builder.modify(table, None)?,
-            Command::Enforce(rules) => builder.enforce(table, rules)?,
-            Command::Analyze(columns) => return Ok(Box::new(Analyze::new(table, columns))),
-            Command::Settle(_) => {
-                let Inputs { tables, formulas, locked, .. } = self.inputs;
-                let settling = References::settling(query, (tables, formulas), locked.clone());
-                return Ok(Box::new(settling));
-            }
+        let table = self.inputs.tables.get(usize::from(query.target)).filter(|_| is_plain);
+        table.ok_or_else(|| Error::internal("a write of this form is not made"))
+    }
+
+    /// An INSERT, UPDATE or DELETE, without its foreign keys.
+    pub(super) fn one_write(
+        &self,
+        query: &Arc<Query>,
+        hidden_keys: Vec<[u8; 12]>,
+        earlier: &EarlierWrites,
+    ) -> Result<Box<dyn Writer>> {
+        let table = self.target()?;
+        let (writer, shape) = match &query.command {
+            Command::Insert(insert) => self.insert(table, insert, (query, hidden_keys), earlier)?,
+            Command::Update { assignments } => self.modify(table, Some(assignments), earlier)?,
+            Command::Delete => self.modify(table, None, earlier)?,
+            _ => return Err(Error::internal("a command of this kind writes no rows")),
         };
-        if !Concerns::of(table, &query.command).any() {
+        let targets: Vec<&Expr> = query.targets.iter().map(|target| &target.expr).collect();
+        let (Some(subqueries), shape) = self.subquery_values(&targets, shape)? else {
             return Ok(writer);
-        }
-        let Inputs { tables, formulas, locked, defers, .. } = self.inputs;
-        let how = (locked.clone(), *defers);
-        Ok(Box::new(References::new(Some(writer), query, (tables, formulas), how)))
+        };
+        let targets = self.compiler().compile_all(targets, &shape)?;
+        Ok(Box::new(Returning::new(writer, subqueries, targets)))
     }
 
     fn insert(
@@ -57,7 +83,8 @@ impl Builder<'_> {
         table: &Arc<Table>,
         insert: &Insert,
         (query, hidden_keys): (&Arc<Query>, Vec<[u8; 12]>),
-    ) -> Result<Box<dyn Writer>> {
+        earlier: &EarlierWrites,
+    ) -> Result<ShapedWriter> {
         for row in &insert.rows {
             check_row(table, row)?;
         }
@@ -80,11 +107,12 @@ impl Builder<'_> {
             None => Taken::Refuse,
             Some(update) => self.upsert(table, update, &all)?,
         };
-        let returning = self.returning(&self.scan_shape(0, &all)?)?;
+        let shape = self.scan_shape(query.target, &all)?;
+        let returning = self.returning(&shape)?;
         let (table, arbiters) = (table.clone(), insert.arbiters.clone());
         let checks = query.checks.clone();
         let indexes = Indexes::of(&table, &self.inputs.formulas, |_| true);
-        Ok(Box::new(InsertRows::new(InsertParts {
+        let writer = InsertRows::new(InsertParts {
             table,
             indexes,
             rows,
@@ -92,18 +120,25 @@ impl Builder<'_> {
             arbiters,
             hidden_keys,
             checks,
+            generated: query.generated.clone(),
+            earlier: earlier.clone(),
             returning,
-        })))
+        });
+        Ok((Box::new(writer), shape))
     }
 
     /// DO UPDATE: over the columns of the row that is there, then over those of the new one.
     fn upsert(&self, table: &Table, update: &Upsert, all: &[u16]) -> Result<Taken> {
-        let mut shape = self.scan_shape(0, all)?;
+        let mut shape = self.scan_shape(self.query.target, all)?;
         for (attnum, column) in (1..).zip(&table.columns) {
             shape.push(Source::Column(update.excluded, attnum), column.ty);
         }
         let filter: Vec<&Expr> = update.filter.iter().collect();
+        let exprs: Vec<&Expr> =
+            update.assignments.iter().map(|(_, value)| value).chain(&update.filter).collect();
+        let (subqueries, shape) = self.subquery_values(&exprs, shape)?;
         Ok(Taken::Update {
+            subqueries,
             assignments: self.assignments(table, &update.assignments, &shape)?,
             filter: self.conditions(&filter, &shape)?,
         })
@@ -114,41 +149,50 @@ impl Builder<'_> {
         &self,
         table: &Arc<Table>,
         assignments: Option<&Vec<(u16, Expr)>>,
-    ) -> Result<Box<dyn Writer>> {
-        let query = self.query;
+        earlier: &EarlierWrites,
+    ) -> Result<ShapedWriter> {
+        let (query, target) = (self.query, self.query.target);
         let values = || assignments.into_iter().flatten().map(|(_, value)| value);
         let mut needed = Source::of_all(query.targets.iter().map(|target| &target.expr));
         needed.extend(Source::of_all(values()));
-        needed.extend([Source::Key(0), Source::Version(0)]);
+        needed.extend([Source::Key(target), Source::Version(target)]);
         let all: Vec<u16> = match assignments {
             None if table.indexes.is_empty() => Vec::new(),
             _ => (1..).take(table.columns.len()).collect(),
         };
-        needed.extend(all.iter().map(|attnum| Source::Column(0, *attnum)));
+        needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
         let built = self.rows(&plan(query, &self.estimator())?, &needed, First::ALL)?;
-        let targets = query.targets.iter().map(|target| &target.expr);
-        let (input, shape): Built = self.with_subqueries(values().chain(targets), built)?;
+        let (input, shape): Built = self.with_subqueries(values(), built)?;
         let place = |source| shape.find(source).map(|(at, _)| at);
         let formulas = &self.inputs.formulas;
+        let is_assigned = |attnum| assignments.into_iter().flatten().any(|it| it.0 == attnum);
+        let generated = query.generated.iter().filter(|(attnum, _)| is_assigned(*attnum));
+        let generated: Vec<_> =
+            generated.map(|(at, value)| (*at, over_relation(value.clone(), target))).collect();
         let (change, indexes) = match assignments {
             None => (Change::Delete, Indexes::of(table, formulas, |_| true)),
             Some(of) => {
-                let is_assigned = |attnum| of.iter().any(|(column, _)| *column == attnum);
                 let change = Change::Update(self.assignments(table, of, &shape)?);
                 (change, Indexes::changed_by(table, formulas, is_assigned))
             }
         };
-        Ok(Box::new(Modify::new(ModifyParts {
+        let writer = Modify::new(ModifyParts {
             table: table.clone(),
             indexes,
             input,
-            key: place(Source::Key(0))?,
-            version: place(Source::Version(0))?,
-            columns: all.iter().map(|at| place(Source::Column(0, *at))).collect::<Result<_>>()?,
+            key: place(Source::Key(target))?,
+            version: place(Source::Version(target))?,
+            columns: all
+                .iter()
+                .map(|at| place(Source::Column(target, *at)))
+                .collect::<Result<_>>()?,
             change,
             checks: query.checks.clone(),
+            generated: self.assignments(table, &generated, &shape)?,
+            earlier: earlier.clone(),
             returning: self.returning(&shape)?,
-        })))
+        });
+        Ok((Box::new(writer), shape))
     }
 
     /// Rules that the rows of a table have got.
@@ -177,7 +221,16 @@ impl Builder<'_> {
         Ok(Box::new(Enforce::new(EnforceParts { table, input, key, columns, indexes, parents })))
     }
 
+    /// What a writer returns of rows of this shape: RETURNING, or all columns if that has subqueries.
     fn returning(&self, shape: &Shape) -> Result<Vec<Program>> {
+        if self.query.targets.iter().any(|target| target.expr.has_subquery()) {
+            return Ok(shape
+                .types()
+                .iter()
+                .enumerate()
+                .map(|(at, ty)| Program::column(at, *ty))
+                .collect());
+        }
         self.compiler().compile_all(self.query.targets.iter().map(|target| &target.expr), shape)
     }
 
@@ -198,6 +251,18 @@ impl Builder<'_> {
         }
         Ok(programs)
     }
+}
+
+/// An expression over one table's row, with that row as the given relation.
+fn over_relation(mut expr: Expr, target: u16) -> Expr {
+    fn renumber(expr: &mut Expr, target: u16) {
+        if let ExprKind::Column { relation, .. } = &mut expr.kind {
+            *relation = target;
+        }
+        expr.for_each_operand_mut(&mut |operand| renumber(operand, target));
+    }
+    renumber(&mut expr, target);
+    expr
 }
 
 fn check_row(table: &Table, row: &[Expr]) -> Result<()> {

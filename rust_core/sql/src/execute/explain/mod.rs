@@ -86,7 +86,7 @@ impl Explainer<'_> {
             _ => self.found(query)?,
         };
         let count = self.count(query, Role::Write);
-        let written = Step { relation: self.table(0), count, ..Step::over(verb, rows) };
+        let written = Step { relation: self.table(query.target), count, ..Step::over(verb, rows) };
         let mut written = self.with_queries(query, written)?;
         if let Command::Insert(insert) = &query.command {
             written = self.on_conflict(query, insert, written)?;
@@ -134,7 +134,7 @@ impl Explainer<'_> {
 
     fn with_queries(&self, query: &Query, mut step: Step) -> Result<Step> {
         for common in &query.with {
-            let mut made = self.query(&common.query)?;
+            let mut made = self.done(&common.query)?;
             if let Some(recursion) = &common.recursion {
                 let again = self.query(&recursion.query)?;
                 made = Step { inputs: vec![made, again], ..Step::new("Recursive Union") };

@@ -19,7 +19,7 @@ use phantom_base::sync::Arc;
 use phantom_types::{BATCH_ROWS, Batch, Column, Datum, TypeId};
 
 use super::rows::RowStore;
-use super::{Append, FedKeys, KeyFeed, Operator, Progress, StepContext};
+use super::{Append, FedKeys, KeyFeed, Operator, Progress, StepContext, SubqueryValues};
 use crate::bound::JoinKind;
 use crate::execute::key_table::{KeyTable, row_key};
 use crate::execute::memory::Reservation;
@@ -58,6 +58,9 @@ pub(in crate::execute) struct JoinParts {
     /// Conditions on pairs, over `residual_columns`.
     pub residual: Vec<Program>,
     pub residual_columns: Vec<Side>,
+    /// Conditions with subqueries, over those columns and the ones that `subqueries` appends.
+    pub nested: Vec<Program>,
+    pub subqueries: Option<SubqueryValues>,
     /// The columns of its batches.
     pub output: Vec<Side>,
 }
@@ -73,7 +76,12 @@ struct Probe {
     candidate: u32,
     /// About how many bytes a row has.
     row_bytes: usize,
+    /// The pairs whose subqueries are running, as left and right rows.
+    waiting: Option<Pairs>,
 }
+
+/// Rows of the probe, and their partners among the built rows.
+type Pairs = (Vec<u32>, Vec<u32>);
 
 /// The two sides while they are partitioned.
 struct Spill {
@@ -263,6 +271,7 @@ impl HashJoin {
             heads,
             matched: vec![false; rows],
             row: 0,
+            waiting: None,
             batch,
         });
         Ok(())
@@ -278,56 +287,65 @@ impl HashJoin {
         loop {
             let Some(mut probe) = self.probe.take() else { return Ok(None) };
             probe.skip_rows_without_candidates();
-            if probe.row >= probe.heads.len() {
+            if probe.row >= probe.heads.len() && probe.waiting.is_none() {
                 let rest = self.of_left_rows(&probe);
                 return Ok(rest.map(Progress::Batch));
             }
-            let wanted = cx.take(self.pairs_max(&probe));
-            if wanted == 0 {
-                self.probe = Some(probe);
-                return Ok(Some(Progress::Yield));
-            }
-            let needs_all = self.keeps_pairs() || self.parts.is_turned;
-            let (lefts, rights) = probe.list(wanted, &self.next, needs_all);
-            cx.give_back(wanted - lefts.len());
-            let batch = self.keep(&mut probe, lefts, rights, cx)?;
+            let batch = self.next_pairs(&mut probe, cx)?.map(|pairs| self.keep(&mut probe, &pairs));
             self.probe = Some(probe);
-            if batch.rows() > 0 {
-                return Ok(Some(Progress::Batch(batch)));
+            match batch {
+                None => return Ok(Some(Progress::Yield)),
+                Some(batch) if batch.rows() > 0 => return Ok(Some(Progress::Batch(batch))),
+                Some(_) => {}
             }
         }
     }
 
-    /// The pairs that the residual conditions keep.
-    fn keep(
-        &mut self,
-        probe: &mut Probe,
-        mut lefts: Vec<u32>,
-        mut rights: Vec<u32>,
-        cx: &StepContext<'_>,
-    ) -> Result<Batch> {
-        if !self.parts.residual.is_empty() {
-            let of = &self.parts.residual_columns;
-            let columns = pair_columns(of, &probe.batch, &self.built, &lefts, &rights);
-            let kept = narrow(&mut self.parts.residual, &columns, lefts.len(), cx.eval)?;
-            if let Some(kept) = kept {
-                lefts = pick(&lefts, &kept);
-                rights = pick(&rights, &kept);
+    /// The next pairs that satisfy the residual conditions; `None` if the step ends first.
+    fn next_pairs(&mut self, probe: &mut Probe, cx: &mut StepContext<'_>) -> Result<Option<Pairs>> {
+        if probe.waiting.is_none() {
+            let wanted = cx.take(self.pairs_max(probe));
+            if wanted == 0 {
+                return Ok(None);
             }
+            let needs_all = self.keeps_pairs() || self.parts.is_turned;
+            let mut pairs = probe.list(wanted, &self.next, needs_all);
+            cx.give_back(wanted - pairs.0.len());
+            let (of, built) = (&self.parts.residual_columns, &self.built);
+            let columns =
+                |(lefts, rights): &Pairs| pair_columns(of, &probe.batch, built, lefts, rights);
+            if !self.parts.residual.is_empty() {
+                pairs = narrowed(&mut self.parts.residual, &columns(&pairs), pairs, cx)?;
+            }
+            match &mut self.parts.subqueries {
+                Some(subqueries) if !pairs.0.is_empty() => {
+                    subqueries.supply(Batch::new(columns(&pairs), pairs.0.len()));
+                }
+                _ => return Ok(Some(pairs)),
+            }
+            probe.waiting = Some(pairs);
         }
-        for left in &lefts {
+        let subqueries = self.parts.subqueries.as_mut().expect("pairs wait for them");
+        let Some(values) = subqueries.poll(cx)? else { return Ok(None) };
+        let pairs = probe.waiting.take().expect("they were supplied");
+        narrowed(&mut self.parts.nested, values.columns(), pairs, cx).map(Some)
+    }
+
+    /// Notes that rows have partners, and returns the pairs if they are wanted.
+    fn keep(&mut self, probe: &mut Probe, (lefts, rights): &Pairs) -> Batch {
+        for left in lefts {
             *probe.matched.get_mut(*left as usize).expect("a flag for each row") = true;
         }
         if self.marks_right_rows() {
-            for right in &rights {
+            for right in rights {
                 *self.partnered.get_mut(*right as usize).expect("a flag for each row") = true;
             }
         }
         if !self.keeps_pairs() {
-            return Ok(Batch::new(Vec::new(), 0));
+            return Batch::new(Vec::new(), 0);
         }
-        let columns = pair_columns(&self.parts.output, &probe.batch, &self.built, &lefts, &rights);
-        Ok(Batch::new(columns, lefts.len()))
+        let columns = pair_columns(&self.parts.output, &probe.batch, &self.built, lefts, rights);
+        Batch::new(columns, lefts.len())
     }
 
     /// Whether right rows are returned by whether they have had a partner.
@@ -484,6 +502,19 @@ impl Probe {
 fn run_all(programs: &mut [Program], batch: &Batch, cx: &StepContext<'_>) -> Result<Vec<Column>> {
     let run = |program: &mut Program| program.run(batch.columns(), batch.selection(), cx.eval);
     programs.iter_mut().map(run).collect()
+}
+
+/// The pairs for whose `columns` all conditions are true.
+fn narrowed(
+    conditions: &mut [Program],
+    columns: &[Column],
+    (lefts, rights): Pairs,
+    cx: &StepContext<'_>,
+) -> Result<Pairs> {
+    Ok(match narrow(conditions, columns, lefts.len(), cx.eval)? {
+        Some(kept) => (pick(&lefts, &kept), pick(&rights, &kept)),
+        None => (lefts, rights),
+    })
 }
 
 fn pick(rows: &[u32], kept: &[u32]) -> Vec<u32> {

@@ -24,12 +24,14 @@ mod window;
 pub(super) use aggregate::{Aggregator, HashAggregate};
 pub(super) use change::{
     Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LockRows, LockedRows, Modify,
-    ModifyParts, NewRows, PassOver, References, RowByRow, RowsOf, Taken,
+    ModifyParts, NewRows, Part, PassOver, References, Returning, RowByRow, RowsOf, SeveralWrites,
+    Taken,
 };
 pub(super) use derived::GatheredRows;
 pub(super) use derived::{
     Append, Combine, CommonReader, CommonRows, Each, EachCall, EachParts, Failures, Maker,
-    MemberColumn, Recursive, RecursiveParts, SubqueryColumn, SubqueryParts, ValueRows,
+    MemberColumn, Recursive, RecursiveParts, SubqueryColumn, SubqueryParts, SubqueryValues,
+    ValueRows,
 };
 pub use derived::{Exchange, Gathered};
 pub(super) use distinct::Distinct;
@@ -48,7 +50,7 @@ pub(super) use sort::{Sort, compare_across};
 pub(super) use window::{Over, OverCall, RowFrame, WindowParts, WindowRows};
 
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Result, Timestamp};
+use phantom_base::{Map, Result, Set, Timestamp};
 use phantom_types::{Batch, EvalContext};
 
 use super::memory::Memory;
@@ -152,11 +154,19 @@ pub(super) trait Writer: Operator {
     /// What else is to be written, and how many rows the statement writes; after its end.
     fn finish(&mut self) -> (u64, Vec<RowWrite>);
 
-    /// The rows that have another key now: that, and the one that they had.
-    fn moved(&mut self) -> Map<Arc<[u8]>, Arc<[u8]>> {
+    /// The rows that have another key now: their table and that key, and the one that they had.
+    fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {
         Map::new()
     }
+
+    /// The keys whose row one write of the statement has removed, and under which another has put one.
+    fn replaced(&mut self) -> Set<TableKey> {
+        Set::new()
+    }
 }
+
+/// The OID of a table, and a key in it.
+pub(super) type TableKey = (u32, Arc<[u8]>);
 
 /// One row without columns: FROM without a table.
 #[derive(Debug, Default)]

@@ -390,7 +390,7 @@ fn join<'q>(
             None => residual.push(condition),
         }
     }
-    // In an outer join the binder leaves no queries to check on pairs.
+    // An outer join runs its subqueries itself, since they decide which rows lack a partner.
     let (residual, nested) = match kind {
         JoinKind::Inner => without_queries(residual),
         _ => (residual, Vec::new()),

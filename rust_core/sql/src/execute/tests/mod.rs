@@ -92,6 +92,7 @@ impl Database {
                     default: None,
                     missing: None,
                     is_dropped: false,
+                    generated: None,
                 })
                 .collect(),
             primary_key: primary_key.to_vec(),

@@ -3,6 +3,7 @@
 use super::{Procedure, immutable, loose, stable};
 use crate::TypeId as T;
 use crate::catalog::Volatility::{Immutable, Stable};
+use crate::functions::arrays::percentile;
 use crate::functions::arrays::{self, build};
 
 const ARRAYS: &[T] = &[T::ANYARRAY, T::ANYARRAY];
@@ -62,4 +63,8 @@ pub(super) const ROWS: &[Procedure] = &[
     variadic(immutable(9023, "", &[T::ANYARRAY, T::INT4], T::ANYARRAY, build::SLICE), T::INT4),
     stable(9024, "", &[T::ANYARRAY], T::ANYCOMPATIBLEARRAY, build::CAST),
     immutable(9025, "", &[T::ANYARRAY, T::INT4, T::BOOL], T::ANYARRAY, build::LIMIT),
+    loose(9600, "percentile_cont of an array", (&[T::FLOAT8, T::ANYARRAY], T::ANYELEMENT), (Immutable, percentile::CONTINUOUS)),
+    loose(9601, "percentile_cont of an array", (&[T::FLOAT8_ARRAY, T::ANYARRAY], T::ANYARRAY), (Immutable, percentile::CONTINUOUS)),
+    loose(9602, "percentile_disc of an array", (&[T::FLOAT8, T::ANYARRAY], T::ANYELEMENT), (Immutable, percentile::DISCRETE)),
+    loose(9603, "percentile_disc of an array", (&[T::FLOAT8_ARRAY, T::ANYARRAY], T::ANYARRAY), (Immutable, percentile::DISCRETE)),
 ];

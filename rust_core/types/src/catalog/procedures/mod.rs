@@ -3,6 +3,7 @@
 mod arrays;
 mod cache;
 mod citus;
+mod extensions;
 mod json;
 mod logs;
 mod names;
@@ -24,6 +25,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
         arrays::ROWS,
         cache::ROWS,
         citus::ROWS,
+        extensions::ROWS,
         json::ROWS,
         logs::ROWS,
         names::ROWS,

@@ -2,6 +2,7 @@
 
 use super::{Procedure, concat, immutable, stable, volatile};
 use crate::TypeId as T;
+use crate::functions::extensions::uuid_ossp;
 use crate::functions::{bytes, cast, compare, like, session, text};
 
 /// By OID.
@@ -129,7 +130,7 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(3060, "left", &[T::TEXT, T::INT4], T::TEXT, text::TEXT_LEFT),
     immutable(3061, "right", &[T::TEXT, T::INT4], T::TEXT, text::TEXT_RIGHT),
     immutable(3062, "reverse", &[T::TEXT], T::TEXT, text::TEXT_REVERSE),
-    volatile(3432, "gen_random_uuid", &[], T::UUID, session::GEN_RANDOM_UUID),
+    volatile(3432, "gen_random_uuid", &[], T::UUID, uuid_ossp::V4),
     immutable(6163, "bit_count", &[T::BYTEA], T::INT8, bytes::BYTEA_BIT_COUNT),
     immutable(6195, "ltrim", &[T::BYTEA, T::BYTEA], T::BYTEA, bytes::BYTEALTRIM),
     immutable(6196, "rtrim", &[T::BYTEA, T::BYTEA], T::BYTEA, bytes::BYTEARTRIM),

@@ -2,13 +2,15 @@
 
 use super::{Procedure, immutable, loose, stable};
 use crate::TypeId as T;
-use crate::catalog::Volatility::{Immutable, Stable};
+use crate::catalog::Volatility::{Immutable, Stable, Volatile};
 use crate::functions::writing::{amount, moment};
-use crate::functions::{digest, writing};
+use crate::functions::{digest, session, writing};
 
 /// By OID.
 #[rustfmt::skip] // A line a row.
 pub(super) const ROWS: &[Procedure] = &[
+    immutable(400, "hashtext", &[T::TEXT], T::INT4, digest::HASHTEXT),
+    immutable(448, "hashtextextended", &[T::TEXT, T::INT8], T::INT8, digest::HASHTEXTEXTENDED),
     immutable(872, "initcap", &[T::TEXT], T::TEXT, writing::INITCAP),
     immutable(878, "translate", &[T::TEXT, T::TEXT, T::TEXT], T::TEXT, writing::TRANSLATE),
     immutable(1158, "to_timestamp", &[T::FLOAT8], T::TIMESTAMPTZ, moment::FLOAT8_TIMESTAMPTZ),
@@ -35,6 +37,7 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(2090, "to_hex", &[T::INT8], T::TEXT, writing::TO_HEX64),
     immutable(2311, "md5", &[T::TEXT], T::TEXT, digest::MD5_TEXT),
     immutable(2321, "md5", &[T::BYTEA], T::TEXT, digest::MD5_BYTES),
+    loose(3036, "pg_notify", (&[T::TEXT, T::TEXT], T::VOID), (Volatile, session::PG_NOTIFY)),
     Procedure { variadic: Some(T::ANY), ..loose(3059, "concat_ws", (&[T::TEXT, T::ANY], T::TEXT), (Stable, writing::CONCAT_WS)) },
     immutable(3419, "sha224", &[T::BYTEA], T::BYTEA, digest::SHA224),
     immutable(3420, "sha256", &[T::BYTEA], T::BYTEA, digest::SHA256),

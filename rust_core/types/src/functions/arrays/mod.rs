@@ -4,6 +4,7 @@
 //! equals nothing in a containment test.
 
 pub(crate) mod build;
+pub(crate) mod percentile;
 
 use std::sync::Arc;
 

@@ -42,13 +42,13 @@ impl PgSession {
                 true
             }
             Body::Query(planned) if planned.query.is_write() => {
-                let target = planned.tables.first().map(|table| table.oid);
-                let mut tables = self.clearing.tables.iter_mut();
-                let cleared = tables.find(|table| Some(table.oid) == target);
-                cleared.is_some_and(|table| {
-                    table.is_due = true;
-                    true
-                })
+                let mut is_due = false;
+                for table in &mut self.clearing.tables {
+                    if planned.written_tables().any(|written| written.oid == table.oid) {
+                        (table.is_due, is_due) = (true, true);
+                    }
+                }
+                is_due
             }
             _ => false,
         }

@@ -5,21 +5,21 @@
 //! existing row (DO UPDATE), at most once per row.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result};
+use phantom_base::{Error, Map, Result, Timestamp};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{BATCH_ROWS, Batch, Datum};
 
-use crate::bound::{Checked, Command, Query};
+use crate::bound::{Checked, Command, Expr, Query};
 use crate::catalog::Table;
-use crate::execute::entries::{Entry, EntryWrites, Holder, Indexes, names_no_row};
+use crate::execute::entries::{EarlierWrites, Entry, EntryWrites, Holder, Indexes, names_no_row};
 use crate::execute::key_table::KeyTable;
 use crate::execute::memory::Reservation;
 use crate::execute::op::derived::values;
-use crate::execute::op::{Operator, Progress, StepContext, Writer};
+use crate::execute::op::{Operator, Progress, StepContext, SubqueryValues, TableKey, Writer};
 use crate::execute::program::{Program, narrow};
 use crate::execute::{
-    RowWrite, Seen, StoredRow, changed_twice, check_row, check_same_key, duplicate_key, key_of,
-    layout_of, updated_key,
+    RowWrite, Seen, StoredRow, changed_twice, check_row, check_same_key, duplicate_key, generate,
+    key_of, layout_of, updated_key,
 };
 
 /// Where the rows come from.
@@ -42,8 +42,12 @@ pub(in crate::execute) enum Taken {
     /// It is passed over.
     Skip,
     /// The row that is there takes new values (0-based columns), if the conditions are true. They are
-    /// over its columns, then over those of the new one.
-    Update { assignments: Vec<(usize, Program)>, filter: Vec<Program> },
+    /// over its columns, then over those of the new one, then over those that `subqueries` appends.
+    Update {
+        assignments: Vec<(usize, Program)>,
+        filter: Vec<Program>,
+        subqueries: Option<SubqueryValues>,
+    },
 }
 
 /// What an INSERT is made of.
@@ -59,6 +63,8 @@ pub(in crate::execute) struct InsertParts {
     pub hidden_keys: Vec<[u8; 12]>,
     /// What is not false of any row that is written.
     pub checks: Vec<Checked>,
+    pub generated: Vec<(u16, Expr)>,
+    pub earlier: EarlierWrites,
     /// RETURNING, over all columns of the table in order.
     pub returning: Vec<Program>,
 }
@@ -72,13 +78,24 @@ pub(in crate::execute) struct InsertRows {
     keys: KeyTable,
     writes: Vec<RowWrite>,
     /// The old keys of rows that DO UPDATE has moved to another shard, by their new ones.
-    came_from: Map<Arc<[u8]>, Arc<[u8]>>,
+    came_from: Map<TableKey, Arc<[u8]>>,
+    /// Rows of the query that are not inserted yet, and the position of the next.
+    found: Option<(Batch, usize)>,
+    /// The row whose DO UPDATE waits for its subqueries.
+    conflict: Option<Conflict>,
     entries: EntryWrites,
     written_bytes: usize,
     /// How many written rows were taken before the end.
     taken: u64,
     held: Reservation,
     held_entries: Reservation,
+}
+
+/// A stored row that DO UPDATE is about to change.
+struct Conflict {
+    key: Vec<u8>,
+    version: Timestamp,
+    old: Vec<Datum>,
 }
 
 /// What is in the way of a new row: the place of an index, none for the primary key; and who has it.
@@ -89,12 +106,14 @@ impl InsertRows {
     pub fn new(parts: InsertParts) -> Self {
         Self {
             layout: layout_of(&parts.table),
-            entries: EntryWrites::new(parts.indexes.clone()),
+            entries: EntryWrites::after(parts.earlier.clone(), parts.indexes.clone()),
             parts,
             rows: 0,
             keys: KeyTable::default(),
             writes: Vec::new(),
             came_from: Map::new(),
+            found: None,
+            conflict: None,
             written_bytes: 0,
             taken: 0,
             held: Reservation::new("Insert"),
@@ -105,10 +124,11 @@ impl InsertRows {
     /// Adds a row to the writes; the row that stands there then, unless nothing changed.
     fn insert(
         &mut self,
-        values: Vec<Datum>,
+        mut values: Vec<Datum>,
         cx: &mut StepContext<'_>,
     ) -> Result<Option<Vec<Datum>>> {
         let table = self.parts.table.clone();
+        generate(&self.parts.generated, &mut values, cx.eval)?;
         check_row(&table, &self.parts.checks, &values, cx.eval)?;
         let key = self.key(&values)?;
         self.rows += 1;
@@ -145,9 +165,10 @@ impl InsertRows {
         cx: &StepContext<'_>,
     ) -> Result<Vec<InTheWay>> {
         let mut found = Vec::new();
-        if self.keys.find(key).is_some() {
+        let earlier = self.parts.earlier.has_row(&self.parts.table, key);
+        if self.keys.find(key).is_some() || earlier == Some(true) {
             found.push((None, Holder::Own));
-        } else if cx.newest().get(&self.parts.table, key)?.is_some() {
+        } else if earlier.is_none() && cx.newest().get(&self.parts.table, key)?.is_some() {
             found.push((None, Holder::Stored(key.to_vec())));
         }
         for (at, entry) in entries.iter().enumerate() {
@@ -205,7 +226,9 @@ impl InsertRows {
     /// The row that is to be changed instead of inserting one.
     fn held_row(&self, holder: &Holder, cx: &StepContext<'_>) -> Result<(Vec<u8>, StoredRow)> {
         let Holder::Stored(key) = holder else { return Err(changed_twice()) };
-        if self.keys.find(key).is_some() {
+        if self.keys.find(key).is_some()
+            || self.parts.earlier.has_row(&self.parts.table, key).is_some()
+        {
             return Err(changed_twice());
         }
         Ok((key.clone(), self.seen_row(key, cx)?))
@@ -219,7 +242,7 @@ impl InsertRows {
         Ok(stored)
     }
 
-    /// DO UPDATE: changes the row that is in the way; the new row, if it did.
+    /// DO UPDATE: changes the row that is in the way; the new row, if it did and need not wait.
     fn change(
         &mut self,
         excluded: &[Datum],
@@ -228,11 +251,39 @@ impl InsertRows {
     ) -> Result<Option<Vec<Datum>>> {
         let (key, stored) = self.held_row(holder, cx)?;
         let old = self.layout.open(&stored.bytes)?.values(self.layout.defaults())?;
-        let mut new = old.clone();
         let types = self.layout.types();
         let mut both = Batch::with_types(&[types, types].concat());
-        both.push_row(&[new.as_slice(), excluded].concat());
-        let Taken::Update { assignments, filter } = &mut self.parts.taken else {
+        both.push_row(&[old.as_slice(), excluded].concat());
+        let conflict = Conflict { key, version: stored.version, old };
+        let Taken::Update { subqueries: Some(subqueries), .. } = &mut self.parts.taken else {
+            return self.update(conflict, &both, cx);
+        };
+        subqueries.supply(both);
+        self.conflict = Some(conflict);
+        self.resume_conflict(cx)
+    }
+
+    /// Continues a DO UPDATE that waits for its subqueries; the new row, if it is through and has made one.
+    fn resume_conflict(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Vec<Datum>>> {
+        let (Taken::Update { subqueries: Some(subqueries), .. }, Some(_)) =
+            (&mut self.parts.taken, &self.conflict)
+        else {
+            return Ok(None);
+        };
+        let Some(both) = subqueries.poll(cx)? else { return Ok(None) };
+        let conflict = self.conflict.take().expect("matched above");
+        self.update(conflict, &both, cx)
+    }
+
+    /// Applies DO UPDATE, given the row that its expressions are over.
+    fn update(
+        &mut self,
+        Conflict { key, version, old }: Conflict,
+        both: &Batch,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Option<Vec<Datum>>> {
+        let mut new = old.clone();
+        let Taken::Update { assignments, filter, .. } = &mut self.parts.taken else {
             unreachable!("the caller matched it");
         };
         if narrow(filter, both.columns(), 1, cx.eval)?.is_some_and(|kept| kept.is_empty()) {
@@ -242,14 +293,18 @@ impl InsertRows {
             let value = program.run(both.columns(), both.selection(), cx.eval)?.datum(0);
             *new.get_mut(*column).expect("a column of the table") = value;
         }
+        generate(&self.parts.generated, &mut new, cx.eval)?;
         check_row(&self.parts.table, &self.parts.checks, &new, cx.eval)?;
         check_same_key(&self.parts.table, &new, &key)?;
         let new_key = updated_key(&self.parts.table, &key, &new)?;
         self.move_entries((&old, &key), (&new, &new_key), cx)?;
-        let mut seen = Seen::Version(stored.version);
+        let mut seen = Seen::Version(version);
         if new_key != key {
             if !self.parts.table.referenced_by.is_empty() {
-                self.came_from.insert(new_key.as_slice().into(), key.as_slice().into());
+                self.came_from.insert(
+                    (self.parts.table.oid, new_key.as_slice().into()),
+                    key.as_slice().into(),
+                );
             }
             self.keys.insert(&key);
             self.written_bytes += RowWrite::OWN_BYTES + key.len();
@@ -288,13 +343,20 @@ impl InsertRows {
         let types = if self.parts.returning.is_empty() { &[] } else { self.layout.types() };
         let mut returned = Batch::with_types(types);
         let held = cx.eval.meter.held();
+        if let Some(row) = self.resume_conflict(cx)?.filter(|_| !self.parts.returning.is_empty()) {
+            returned.push_row(&row);
+        }
         if let NewRows::Written { query, parameters, next } = &self.parts.rows {
             let (query, parameters) = (query.clone(), parameters.clone());
             let Command::Insert(insert) = &query.command else {
                 return Err(Error::internal("an INSERT inserts"));
             };
             let mut at = *next;
-            while at < insert.rows.len() && returned.rows() < BATCH_ROWS && cx.take(1) > 0 {
+            while at < insert.rows.len()
+                && returned.rows() < BATCH_ROWS
+                && self.conflict.is_none()
+                && cx.take(1) > 0
+            {
                 let exprs = insert.rows.get(at).expect("it is below their number");
                 let values = values(exprs, &parameters, cx)?;
                 // The row is of another account as soon as it is encoded.
@@ -305,27 +367,42 @@ impl InsertRows {
             if let NewRows::Written { next, .. } = &mut self.parts.rows {
                 *next = at;
             }
-            return Ok((at < insert.rows.len() || returned.rows() > 0).then_some(returned));
+            let has_more = at < insert.rows.len() || self.conflict.is_some();
+            return Ok((has_more || returned.rows() > 0).then_some(returned));
         }
+        let (new, mut at) = match self.found.take() {
+            Some(rest) => rest,
+            None if self.conflict.is_some() || returned.rows() > 0 => return Ok(Some(returned)),
+            None => match self.next_found(cx)? {
+                Progress::Batch(new) => (new, 0),
+                Progress::Yield => return Ok(Some(returned)),
+                Progress::Done => return Ok(None),
+            },
+        };
+        while at < new.rows() && self.conflict.is_none() {
+            self.keep(new.row(at), &mut returned, cx)?;
+            cx.take(1);
+            at += 1;
+        }
+        self.found = (at < new.rows()).then_some((new, at));
+        cx.eval.meter.settle(held);
+        Ok(Some(returned))
+    }
+
+    /// The next rows of the query, as rows of the table.
+    fn next_found(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let NewRows::Found { input, row } = &mut self.parts.rows else {
-            unreachable!("matched above");
+            unreachable!("the caller matched the other kind");
         };
         let batch = match input.step(cx)? {
             Progress::Batch(batch) => batch,
-            Progress::Yield => return Ok(Some(returned)),
-            Progress::Done => return Ok(None),
+            other => return Ok(other),
         };
         let mut columns = Vec::with_capacity(row.len());
         for program in row {
             columns.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
         }
-        let new = Batch::new(columns, batch.rows());
-        cx.take(new.rows());
-        for at in 0..new.rows() {
-            self.keep(new.row(at), &mut returned, cx)?;
-        }
-        cx.eval.meter.settle(held);
-        Ok(Some(returned))
+        Ok(Progress::Batch(Batch::new(columns, batch.rows())))
     }
 
     fn keep(
@@ -374,7 +451,7 @@ impl Writer for InsertRows {
         (self.taken, writes)
     }
 
-    fn moved(&mut self) -> Map<Arc<[u8]>, Arc<[u8]>> {
+    fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {
         std::mem::take(&mut self.came_from)
     }
 }

@@ -7,6 +7,8 @@ mod insert;
 mod lock;
 mod modify;
 mod references;
+mod returning;
+mod several;
 
 pub(in crate::execute) use analyze::Analyze;
 pub(in crate::execute) use enforce::{Enforce, EnforceParts};
@@ -14,3 +16,5 @@ pub(in crate::execute) use insert::{InsertParts, InsertRows, NewRows, Taken};
 pub(in crate::execute) use lock::{LockRows, LockedRows, PassOver, RowByRow, RowsOf};
 pub(in crate::execute) use modify::{Change, Modify, ModifyParts};
 pub(in crate::execute) use references::References;
+pub(in crate::execute) use returning::Returning;
+pub(in crate::execute) use several::{Part, SeveralWrites};

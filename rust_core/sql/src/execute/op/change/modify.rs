@@ -12,10 +12,10 @@ use phantom_types::{Batch, Column, Datum};
 
 use crate::bound::Checked;
 use crate::catalog::Table;
-use crate::execute::entries::{Entry, EntryWrites, Indexes};
+use crate::execute::entries::{EarlierWrites, Entry, EntryWrites, Indexes};
 use crate::execute::key_table::KeyTable;
 use crate::execute::memory::Reservation;
-use crate::execute::op::{Operator, Progress, StepContext, Writer};
+use crate::execute::op::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::execute::program::Program;
 use crate::execute::{RowWrite, Seen, check_row, duplicate_key, layout_of, updated_key};
 
@@ -57,6 +57,9 @@ pub(in crate::execute) struct ModifyParts {
     /// Which ones have the columns of the table, in its order; none for a DELETE that needs none.
     pub columns: Vec<usize>,
     pub change: Change,
+    /// The generated columns that change (0-based), over the input with the new row.
+    pub generated: Vec<(usize, Program)>,
+    pub earlier: EarlierWrites,
     /// What is not false of any row that is written.
     pub checks: Vec<Checked>,
     /// RETURNING, over the input with the new row in the place of the old one.
@@ -76,7 +79,7 @@ pub(in crate::execute) struct Modify {
     writes: Map<Arc<[u8]>, Written>,
     moved: Vec<Moved>,
     /// Where those were that have come, where other tables refer to this one.
-    came_from: Map<Arc<[u8]>, Arc<[u8]>>,
+    came_from: Map<TableKey, Arc<[u8]>>,
     entries: EntryWrites,
     arriving: Vec<Arrival>,
     written_bytes: usize,
@@ -98,7 +101,7 @@ impl Modify {
         };
         Self {
             layout: layout_of(&parts.table),
-            entries: EntryWrites::new(parts.indexes.clone()),
+            entries: EntryWrites::after(parts.earlier.clone(), parts.indexes.clone()),
             arriving: Vec::new(),
             parts,
             changes_key,
@@ -120,6 +123,7 @@ impl Modify {
         let mut entries = self.entries_of(&batch, cx)?.into_iter();
         if let Change::Update(assignments) = &mut self.parts.change {
             batch = updated(batch, assignments, &self.parts.columns, cx)?;
+            batch = updated(batch, &mut self.parts.generated, &self.parts.columns, cx)?;
         }
         let mut kept = Vec::with_capacity(batch.rows());
         for row in 0..batch.rows() {
@@ -130,7 +134,8 @@ impl Modify {
                 return Err(Error::internal("a row that is changed has a key and a version"));
             };
             let entries = entries.next().unwrap_or_default();
-            if self.writes.contains_key(&key) || self.taken.find(&key).is_some() {
+            let is_changed = self.parts.earlier.has_row(&self.parts.table, &key).is_some();
+            if is_changed || self.writes.contains_key(&key) || self.taken.find(&key).is_some() {
                 continue;
             }
             let seen = Seen::Version(Timestamp(version.cast_unsigned()));
@@ -252,14 +257,18 @@ impl Modify {
 
     /// Puts a row under its new key.
     fn arrive(&mut self, moved: Moved, cx: &StepContext<'_>) -> Result<()> {
+        let is_taken = || match self.parts.earlier.has_row(&self.parts.table, &moved.key) {
+            Some(is_taken) => Ok(is_taken),
+            None => cx.newest().get(&self.parts.table, &moved.key).map(|row| row.is_some()),
+        };
         let seen = match self.writes.get(&moved.key) {
             // The row that was there has gone elsewhere.
             Some((None, seen)) => *seen,
-            None if cx.newest().get(&self.parts.table, &moved.key)?.is_none() => Seen::Nothing,
+            None if !is_taken()? => Seen::Nothing,
             _ => return Err(duplicate_key(&self.parts.table, &moved.values, &cx.eval.format)),
         };
         if !self.parts.table.referenced_by.is_empty() {
-            self.came_from.insert(Arc::clone(&moved.key), moved.from);
+            self.came_from.insert((self.parts.table.oid, Arc::clone(&moved.key)), moved.from);
         }
         self.writes.insert(moved.key, (Some(moved.row), seen));
         Ok(())
@@ -337,7 +346,7 @@ impl Writer for Modify {
         (self.count, writes)
     }
 
-    fn moved(&mut self) -> Map<Arc<[u8]>, Arc<[u8]>> {
+    fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {
         std::mem::take(&mut self.came_from)
     }
 }

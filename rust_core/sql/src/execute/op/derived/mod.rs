@@ -8,6 +8,7 @@ mod member;
 mod recursive;
 mod shared_rows;
 mod subquery;
+mod supplied;
 mod values;
 
 pub(in crate::execute) use append::Append;
@@ -19,4 +20,5 @@ pub(in crate::execute) use member::MemberColumn;
 pub(in crate::execute) use recursive::{Recursive, RecursiveParts};
 pub(in crate::execute) use shared_rows::{CommonReader, CommonRows};
 pub(in crate::execute) use subquery::{Failures, SubqueryColumn, SubqueryParts};
+pub(in crate::execute) use supplied::SubqueryValues;
 pub(in crate::execute) use values::{ValueRows, values};

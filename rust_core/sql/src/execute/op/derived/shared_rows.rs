@@ -5,7 +5,7 @@
 
 use phantom_base::Result;
 use phantom_base::sync::{Arc, Mutex};
-use phantom_types::{BATCH_ROWS, QueryMemory, TypeId};
+use phantom_types::{BATCH_ROWS, Batch, QueryMemory, TypeId};
 
 use crate::execute::memory::{Memory, Reservation};
 use crate::execute::op::rows::RowStore;
@@ -31,6 +31,24 @@ impl CommonRows {
             memory: Memory::new(memory),
             held: Reservation::new("WITH"),
         })))
+    }
+
+    /// The rows of a write, which appends all of them before any is read.
+    pub fn empty(types: &[TypeId], memory: &QueryMemory) -> Arc<Self> {
+        let (memory, held) = (Memory::new(memory), Reservation::new("WITH"));
+        Arc::new(Self(Mutex::new(State { input: None, rows: RowStore::new(types), memory, held })))
+    }
+
+    /// Appends rows of such a write.
+    ///
+    /// # Errors
+    /// `53200` if the query may not hold them.
+    pub fn append(&self, batch: Batch) -> Result<()> {
+        let mut state = self.0.lock();
+        let State { rows, memory, held, .. } = &mut *state;
+        let (count, columns) = (batch.rows(), batch.into_columns().into_iter().zip(rows.types()));
+        rows.push(&Batch::new(columns.map(|(column, ty)| column.relabel(ty)).collect(), count));
+        memory.resize(held, rows.size_bytes())
     }
 
     /// Rows that are all there.

@@ -65,7 +65,7 @@ impl<'a> Order<'a> {
             && query.grouping.is_none()
             && query.windows.is_empty()
             && !query.distinct;
-        if !is_of_rows || query.limit.is_none() || query.sort.is_empty() {
+        if !is_of_rows || query.limit.is_none() || query.with_ties || query.sort.is_empty() {
             return None;
         }
         let key = |key: &SortKey| {

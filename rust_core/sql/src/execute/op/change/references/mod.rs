@@ -25,10 +25,11 @@ use crate::execute::foreign::{
     Concerns, ParentKey, is_deferred, missing_parent, mixed_nulls, still_referenced,
 };
 use crate::execute::memory::Reservation;
-use crate::execute::op::{Operator, Progress, StepContext, Writer};
+use crate::execute::op::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::execute::scalar::{NoColumns, Scope};
 use crate::execute::{
-    LockedRow, RowSource, RowWrite, Seen, check_row, concurrent_update, duplicate_key, updated_key,
+    LockedRow, RowSource, RowWrite, Seen, check_row, concurrent_update, duplicate_key, generate,
+    updated_key,
 };
 use due::{All, Due};
 use written::Rows;
@@ -75,7 +76,6 @@ struct Search {
 pub(in crate::execute) struct References {
     /// What writes the rows of the statement itself, until that is through.
     writer: Option<Box<dyn Writer>>,
-    target: u32,
     /// The tables of the statement, those among them that foreign keys connect.
     tables: Map<u32, Arc<Table>>,
     /// Whether the statement can change a referenced key. Only then are the referencing tables bound.
@@ -90,7 +90,9 @@ pub(in crate::execute) struct References {
     count: u64,
     written: Map<u32, Rows>,
     /// Rows that the statement itself has written. They come first: what follows from them may move them.
-    own: VecDeque<Key>,
+    own: VecDeque<TableKey>,
+    /// See `Writer::replaced`.
+    replaced: Set<TableKey>,
     changed: VecDeque<Changed>,
     searches: VecDeque<(Arc<Changed>, u32, usize)>,
     search: Option<Search>,
@@ -107,7 +109,7 @@ pub(in crate::execute) struct References {
 }
 
 impl References {
-    /// What stands behind a writer of the first of some tables, for a query. Where it `defers`, its transaction
+    /// What stands behind the writer of a query over some tables. Where it `defers`, its transaction
     /// looks at some foreign keys when it commits.
     pub fn new(
         writer: Option<Box<dyn Writer>>,
@@ -117,11 +119,9 @@ impl References {
     ) -> Self {
         let keys = tables.iter().flat_map(|table| &table.foreign_keys);
         let deferred = keys.filter(|key| defers && is_deferred(key, &query.switched));
-        let target = tables.first().expect("a write has a table");
         Self {
             writer,
-            target: target.oid,
-            affects_children: Concerns::of(target, &query.command).children,
+            affects_children: Concerns::of_statement(query, tables).children,
             tables: tables.iter().map(|table| (table.oid, Arc::clone(table))).collect(),
             formulas: Arc::clone(formulas),
             dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
@@ -130,6 +130,7 @@ impl References {
             count: 0,
             written: Map::new(),
             own: VecDeque::new(),
+            replaced: Set::new(),
             changed: VecDeque::new(),
             searches: VecDeque::new(),
             search: None,
@@ -159,24 +160,34 @@ impl References {
         let moved = of.moved();
         self.count = count;
         self.written_bytes = of.written_bytes();
-        let target = self.target;
-        let rows = self.rows(target)?;
+        self.replaced = of.replaced();
+        let indexes =
+            self.tables.values().flat_map(|it| it.indexes.iter().map(|index| (index.oid, it.oid)));
+        let table_of_index: Map<u32, u32> = indexes.collect();
         for write in writes {
-            if write.table.oid == target {
-                rows.by_key.insert(write.key.into(), (write.row, write.seen));
+            if let Some(table) = table_of_index.get(&write.table.oid) {
+                self.rows(*table)?.entries.adopt(write)?;
             } else {
-                rows.entries.adopt(write)?;
+                self.rows(write.table.oid)?
+                    .by_key
+                    .insert(write.key.into(), (write.row, write.seen));
             }
         }
-        rows.now_at = moved.iter().map(|(to, from)| (Arc::clone(from), Arc::clone(to))).collect();
-        rows.came_from = moved;
-        self.own = rows.by_key.keys().cloned().collect();
+        for ((table, to), from) in moved {
+            let rows = self.rows(table)?;
+            rows.now_at.insert(Arc::clone(&from), Arc::clone(&to));
+            rows.came_from.insert(to, from);
+        }
+        for (table, rows) in &self.written {
+            self.own.extend(rows.by_key.keys().map(|key| (*table, Arc::clone(key))));
+        }
         Ok(())
     }
 
     /// A row that the statement has written itself, and what was there.
-    fn look_at(&mut self, key: Key, cx: &StepContext<'_>) -> Result<()> {
-        let target = self.target;
+    fn look_at(&mut self, own: TableKey, cx: &StepContext<'_>) -> Result<()> {
+        let is_replaced = self.replaced.contains(&own);
+        let (target, key) = own;
         let rows = self.rows(target)?;
         let (from, has_left) = (rows.came_from.get(&key), rows.now_at.contains_key(&key));
         let Some((row, seen)) = rows.by_key.get(&key) else { return Ok(()) };
@@ -186,14 +197,22 @@ impl References {
         let new = row.as_deref().map(|row| rows.values(row)).transpose()?;
         let before = match (from, seen) {
             (Some(from), _) => Some(from),
-            (None, Seen::Version(_)) if !has_left => Some(&key),
+            (None, Seen::Version(_)) if !has_left && !is_replaced => Some(&key),
             _ => None,
         };
-        let old = match before {
-            Some(before) => cx.storage.get(&rows.table, before)?,
-            None => None,
+        let stored = |key: Option<&Key>| {
+            let row = key.map(|key| cx.storage.get(&rows.table, key)).transpose()?.flatten();
+            row.map(|row| rows.values(&row.bytes)).transpose()
         };
-        let old = old.map(|old| rows.values(&old.bytes)).transpose()?;
+        let old = stored(before)?;
+        if let Some(deleted) = stored(Some(&key).filter(|_| is_replaced && !has_left))? {
+            self.tell(Changed {
+                table: target,
+                key: Arc::clone(&key),
+                old: Some(deleted),
+                new: None,
+            })?;
+        }
         self.tell(Changed { table: target, key, old, new })
     }
 
@@ -401,16 +420,17 @@ impl References {
         &mut self,
         (oid, key): (u32, Key),
         seen: Seen,
-        (old, new): (Vec<Datum>, Option<Vec<Datum>>),
+        (old, mut new): (Vec<Datum>, Option<Vec<Datum>>),
         cx: &StepContext<'_>,
     ) -> Result<()> {
         let table = self.table(oid)?;
         if let Seen::Version(version) = seen {
             cx.check_seen(&table, &key, version)?;
         }
-        if let Some(new) = &new {
-            let checks = self.dependents.get(&oid).map_or(&[][..], |of| &of.checks);
-            check_row(&table, checks, new, cx.eval)?;
+        if let Some(new) = &mut new {
+            let rules = self.dependents.get(&oid);
+            generate(rules.map_or(&[][..], |of| &of.generated), new, cx.eval)?;
+            check_row(&table, rules.map_or(&[][..], |of| &of.checks), new, cx.eval)?;
         }
         let rows = self.rows(oid)?;
         let (mut at_key, mut bytes) = (Arc::clone(&key), Vec::new());

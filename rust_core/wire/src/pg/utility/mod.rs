@@ -1,10 +1,15 @@
 //! Utility statements that affect only the session, such as SET, SHOW and DISCARD.
 
+mod notifications;
+
+pub(super) use notifications::Notifications;
+pub use notifications::Notified;
+
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::schema::Step;
 use phantom_sql::settings::{Fact, Wish};
 use phantom_sql::statement::{Discard, Utility};
-use phantom_types::SequenceNews;
+use phantom_types::{Notification, SequenceNews};
 
 use super::message::Request;
 use super::portals::Portal;
@@ -68,6 +73,7 @@ impl PgSession {
                 self.keep_portals(Portal::is_utility);
                 self.reset_settings(true)?;
                 self.drawn = Default::default();
+                self.notifications.unlisten(None);
                 self.tell(Request::Unlock);
             }
             Utility::Discard(Discard::Sequences) => self.drawn = Default::default(),
@@ -81,6 +87,11 @@ impl PgSession {
                     settings.set_constraints(named.as_deref(), *deferred);
                     Ok(())
                 })?;
+            }
+            Utility::Listen(channel) => self.notifications.listen(channel)?,
+            Utility::Unlisten(channel) => self.notifications.unlisten(channel.as_deref()),
+            Utility::Notify(channel, payload) => {
+                self.notifications.notify(Notification::new(channel, payload)?)?;
             }
             Utility::Maintain(_) | Utility::Discard(Discard::Plans | Discard::Temp) => {}
             Utility::Deallocate(None) => self.statements.clear(),
@@ -143,8 +154,9 @@ impl PgSession {
     }
 
     /// Records a statement's sequence values for `currval` and `lastval`. A rollback does not
-    /// undo this.
+    /// undo this. Also queues the statement's notifications, which a rollback does discard.
     pub fn note_sequences(&mut self, news: &SequenceNews) {
+        self.notifications.add_all(&news.notifications);
         let (values, last) = &mut self.drawn;
         for (sequence, value) in &news.drawn {
             values.insert(*sequence, *value);

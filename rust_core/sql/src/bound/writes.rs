@@ -1,0 +1,77 @@
+//! The writes of a statement: its own, and those in its WITH. Only the outermost query has such.
+
+use phantom_base::Set;
+use phantom_base::sync::Arc;
+
+use super::{Command, Query, Rows};
+use crate::catalog::Table;
+
+impl Query {
+    /// Whether its WITH has an INSERT, UPDATE or DELETE.
+    pub fn has_writes_in_with(&self) -> bool {
+        self.with.iter().any(|common| !matches!(common.query.command, Command::Select))
+    }
+
+    /// The queries that write: those of its WITH, then itself.
+    pub fn writes(&self) -> impl Iterator<Item = &Query> {
+        let all = self.with.iter().map(|common| &common.query).chain([self]);
+        all.filter(|query| !matches!(query.command, Command::Select))
+    }
+
+    /// How many row ids this write needs, in a statement of these tables.
+    pub fn hidden_keys_wanted(&self, tables: &[Arc<Table>]) -> usize {
+        match (&self.command, tables.get(usize::from(self.target))) {
+            (Command::Insert(insert), Some(it)) if it.primary_key.is_empty() => insert.rows.len(),
+            _ => 0,
+        }
+    }
+
+    /// The order in which its writes run: positions in its WITH, and `None` for the query itself.
+    ///
+    /// A write runs before the queries that read its rows. As in PostgreSQL, those that the query
+    /// itself does not need run after it, the last one first.
+    pub fn write_order(&self) -> Vec<Option<usize>> {
+        let mut order = Vec::new();
+        for next in [None].into_iter().chain((0..self.with.len()).rev().map(Some)) {
+            if order.contains(&next) || next.is_some_and(|at| !self.is_write_at(at)) {
+                continue;
+            }
+            let needed = self.needed_by(next).into_iter().filter(|at| self.is_write_at(*at));
+            let needed: Vec<_> = needed.map(Some).filter(|it| !order.contains(it)).collect();
+            order.extend(needed);
+            order.push(next);
+        }
+        order
+    }
+
+    fn is_write_at(&self, at: usize) -> bool {
+        self.with.get(at).is_some_and(|common| common.query.is_write())
+    }
+
+    /// The positions of the queries of WITH that one of them, or the query itself, reads directly or not.
+    fn needed_by(&self, reader: Option<usize>) -> Set<usize> {
+        let mut numbers = Set::new();
+        match reader.and_then(|at| self.with.get(at)) {
+            Some(common) => common.query.add_read(&mut numbers),
+            None => Self { with: Vec::new(), ..self.clone() }.add_read(&mut numbers),
+        }
+        let mut needed = Set::new();
+        for (at, common) in self.with.iter().enumerate().rev() {
+            if numbers.contains(&common.number) {
+                needed.insert(at);
+                common.query.add_read(&mut numbers);
+                common.recursion.iter().for_each(|it| it.query.add_read(&mut numbers));
+            }
+        }
+        needed
+    }
+
+    /// Adds the numbers of the queries of WITH that it names, at any depth.
+    fn add_read(&self, numbers: &mut Set<u16>) {
+        numbers.extend(self.derived().filter_map(|derived| match derived.rows {
+            Rows::Common(number) => Some(number),
+            _ => None,
+        }));
+        self.for_each_query(&mut |inside| inside.add_read(numbers));
+    }
+}

@@ -1,0 +1,27 @@
+//! The functions of the extensions `pgcrypto` and `uuid-ossp`.
+
+pub(crate) mod pgcrypto;
+pub(crate) mod uuid_ossp;
+
+use std::sync::OnceLock;
+
+use super::digest::Algorithm;
+use crate::EvalContext;
+
+static RANDOM_KEY: OnceLock<[u8; 32]> = OnceLock::new();
+
+/// Sets the process's secret, from which unpredictable bytes are derived. Only the first call counts. A
+/// simulation sets none, and so replays.
+pub fn set_random_key(key: [u8; 32]) {
+    RANDOM_KEY.get_or_init(|| key);
+}
+
+/// Fills a buffer with bytes that cannot be predicted from earlier ones, unlike those of `random()`.
+fn fill_random(out: &mut [u8], cx: &EvalContext) {
+    let key = RANDOM_KEY.get().copied().unwrap_or_default();
+    for block in out.chunks_mut(32) {
+        let nonce = [cx.draws.next_u64(), cx.draws.next_u64()].map(u64::to_le_bytes);
+        let bytes = Algorithm::Sha256.digest(&[&key, nonce.as_flattened()]);
+        block.copy_from_slice(&bytes[..block.len()]);
+    }
+}
