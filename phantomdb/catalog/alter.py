@@ -407,7 +407,7 @@ def without_column(table: Table, at: int) -> Table:
         column, name=gone, not_null=False, default=None, is_dropped=True, generated=None
     )
     # What is over it, or says something of it together with others, goes with it.
-    indexes = (index for index in table.indexes if at + 1 not in index.columns)
+    indexes = (index for index in table.indexes if at + 1 not in (*index.columns, *index.included))
     checks = (check for check in table.checks if at + 1 not in check.columns)
     comments = (it for it in table.comments if (it.oid, it.column) != (table.oid, at + 1))
     table = without_keys(table, [key for key in table.foreign_keys if at + 1 in key.columns])

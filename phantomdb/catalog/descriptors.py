@@ -174,6 +174,8 @@ class Index:
     condition: Formula | None = None
     #: The options of `USING hnsw`, which only the core reads.
     hnsw: tuple[int | None, ...] | None = None
+    #: The columns of INCLUDE.
+    included: tuple[int, ...] = ()
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Index":
@@ -182,6 +184,7 @@ class Index:
         plain = cls(oid, storage_id, name, tuple((key[0], key[1]) for key in keys), *flags)
         expressions, condition = read_formulas(fields[7:9])
         hnsw = tuple(fields[9]) if fields[9:] and fields[9] else None
+        plain = replace(plain, included=tuple(fields[10]) if fields[10:] else ())
         return replace(plain, expressions=expressions, condition=condition, hnsw=hnsw)
 
     @property
@@ -205,11 +208,12 @@ class Index:
         """Return what is written of it."""
         flags = [self.is_unique, self.is_constraint, self.nulls_are_equal]
         plain = [self.oid, self.storage_id, self.name, self.keys, *flags]
-        if self.is_plain and self.hnsw is None:
+        if self.is_plain and self.hnsw is None and not self.included:
             return plain
         condition = self.condition and [self.condition.text, self.condition.shown]
-        hnsw = [self.hnsw] if self.hnsw else []
-        return [*plain, [expression.fields() for expression in self.expressions], condition, *hnsw]
+        more: list[Any] = [self.hnsw] if self.hnsw or self.included else []
+        more += [self.included] if self.included else []
+        return [*plain, [expression.fields() for expression in self.expressions], condition, *more]
 
 
 def read_formulas(fields: Sequence[Any]) -> tuple[tuple[KeyExpression, ...], Formula | None]:

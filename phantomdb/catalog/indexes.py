@@ -46,6 +46,7 @@ class NewIndex:
     expressions: tuple[KeyExpression, ...] = ()
     condition: Formula | None = None
     hnsw: tuple[int | None, ...] | None = None
+    included: tuple[str, ...] = ()
 
     #: The OIDs needed: one for the index, and one for its storage.
     NUMBERS: ClassVar[int] = 2
@@ -57,6 +58,7 @@ class NewIndex:
         plain = cls(name, tuple((column, of) for column, of in keys), *flags)
         expressions, condition = read_formulas(fields[5:7])
         hnsw = tuple(fields[7]) if fields[7:] and fields[7] else None
+        plain = replace(plain, included=tuple(fields[8]) if fields[8:] else ())
         return replace(plain, expressions=expressions, condition=condition, hnsw=hnsw)
 
     def added_to(self, table: Table, numbers: Iterator[int]) -> Table:
@@ -64,13 +66,7 @@ class NewIndex:
         names = {table.name, *(index.name for index in table.indexes)}
         if self.name in names or (table.primary_key and self.name == table.primary_key_name):
             raise DuplicateTable(f'relation "{self.name}" already exists')
-        keys = []
-        for name, flags in self.keys:
-            at = table.find(name) if name else -1
-            if at is None:
-                in_key = " named in key" if self.is_constraint else ""
-                raise UndefinedColumn(f'column "{name}"{in_key} does not exist')
-            keys.append((at + 1, flags))
+        keys = [(self._number(table, name), flags) for name, flags in self.keys]
         index = Index(
             next(numbers),
             next(numbers),
@@ -82,8 +78,17 @@ class NewIndex:
             self.expressions,
             self.condition,
             self.hnsw,
+            tuple(self._number(table, name) for name in self.included),
         )
         return replace(table, indexes=(*table.indexes, index))
+
+    def _number(self, table: Table, name: str) -> int:
+        """Return a column's number, or 0 for the empty name of an expression."""
+        at = table.find(name) if name else -1
+        if at is None:
+            in_key = " named in key" if self.is_constraint else ""
+            raise UndefinedColumn(f'column "{name}"{in_key} does not exist')
+        return at + 1
 
 
 def checked_free(names: Sequence[str], there: Sequence[Table | None]) -> None:

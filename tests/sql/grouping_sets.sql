@@ -72,11 +72,11 @@ SELECT stddev(region) FROM sales
 
 SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY n), percentile_disc(0.5) WITHIN GROUP (ORDER BY n) FROM sales
 
-SELECT region, percentile_cont(0.9) WITHIN GROUP (ORDER BY price DESC), percentile_disc(0.3) WITHIN GROUP (ORDER BY item), percentile_cont(0.25) WITHIN GROUP (ORDER BY took) FROM sales GROUP BY region
+SELECT region, percentile_cont(0.9) WITHIN GROUP (ORDER BY price DESC), percentile_disc(0.3) WITHIN GROUP (ORDER BY item), percentile_cont(0.25) WITHIN GROUP (ORDER BY took) FROM sales GROUP BY region ORDER BY 1
 
 SELECT percentile_cont(ARRAY[0, 0.25, NULL, 1]) WITHIN GROUP (ORDER BY weight), percentile_disc(ARRAY[0.99, 0]) WITHIN GROUP (ORDER BY took) FROM sales
 
-SELECT item, percentile_disc(0.5) WITHIN GROUP (ORDER BY k) FILTER (WHERE k > 8) FROM sales GROUP BY ROLLUP (item) HAVING percentile_cont(1) WITHIN GROUP (ORDER BY k) > 13
+SELECT item, percentile_disc(0.5) WITHIN GROUP (ORDER BY k) FILTER (WHERE k > 8) FROM sales GROUP BY ROLLUP (item) HAVING percentile_cont(1) WITHIN GROUP (ORDER BY k) > 13 ORDER BY 1
 
 SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY n), percentile_disc(NULL::float8) WITHIN GROUP (ORDER BY n) FROM sales WHERE k < 0
 

@@ -160,4 +160,4 @@ SELECT d.id, j.id FROM done d LEFT JOIN jobs j ON NOT EXISTS (SELECT FROM orders
 
 SELECT o.id, (SELECT count(j.id) FROM done d LEFT JOIN jobs j ON j.id = (SELECT d.id + o.id)) FROM orders o ORDER BY 1
 
-SELECT j.tag FROM done d LEFT JOIN jobs j ON j.id = (SELECT id FROM jobs WHERE id > d.id)
+SELECT j.tag FROM done d LEFT JOIN jobs j ON j.id = (SELECT id FROM jobs WHERE id > d.id) WHERE d.id = 2

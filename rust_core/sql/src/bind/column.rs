@@ -23,6 +23,8 @@ pub(super) struct Key {
     pub is_primary: bool,
     /// NULLS NOT DISTINCT.
     pub nulls_are_equal: bool,
+    /// The columns of INCLUDE.
+    pub included: Vec<String>,
 }
 
 /// The constraints of a table, as they are met.
@@ -45,6 +47,7 @@ impl Key {
             location: constraint.location,
             is_primary: constraint.contype() == ConstrType::ConstrPrimary,
             nulls_are_equal: constraint.nulls_not_distinct,
+            included: strings_of(&constraint.including).into_iter().map(str::to_owned).collect(),
         })
     }
 }

@@ -182,7 +182,7 @@ impl Binder<'_> {
     /// `42703` for one that is not there, `42701` for one that is named twice; `54011`; `42704` for one
     /// whose values have no order.
     pub(super) fn key_columns(&self, columns: &[Column], key: &Key) -> Result<Vec<usize>> {
-        check_width(key.columns.len())?;
+        check_width(key.columns.len() + key.included.len())?;
         let mut places: Vec<usize> = Vec::with_capacity(key.columns.len());
         for name in &key.columns {
             let is_it = |column: &Column| column.name == *name && !column.is_dropped;
@@ -211,9 +211,11 @@ impl Binder<'_> {
                 .eq(table.primary_key.iter().map(|attnum| usize::from(*attnum)));
             let index = key.into_index();
             let same = |other: &&mut NewIndex| {
-                other.keys == index.keys && other.nulls_are_equal == index.nulls_are_equal
+                other.keys == index.keys
+                    && other.included == index.included
+                    && other.nulls_are_equal == index.nulls_are_equal
             };
-            if is_primary && !index.nulls_are_equal {
+            if is_primary && !index.nulls_are_equal && index.included.is_empty() {
                 let own = object_name(&table.name.1, "", "pkey");
                 if !index.name.is_empty() && table.primary_key_name == own {
                     table.primary_key_name = index.name;
@@ -367,7 +369,7 @@ pub(super) fn refuse_key_options(constraint: &protobuf::Constraint) -> Result<()
         return Err(Error::unsupported(format!("a deferrable {what}")));
     }
     let absent = match constraint {
-        _ if !constraint.including.is_empty() => "INCLUDE",
+        _ if is_primary && !constraint.including.is_empty() => "INCLUDE",
         _ if !constraint.options.is_empty() => "WITH",
         _ if constraint.without_overlaps => "WITHOUT OVERLAPS",
         _ => return Ok(()),

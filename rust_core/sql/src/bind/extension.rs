@@ -23,7 +23,9 @@ fn change(change: NamespaceChange) -> Body {
 
 /// Whether `public.name(..)` is a function of an extension.
 pub(super) fn has_function(name: &str) -> bool {
-    catalog::procedures_named(name).any(|row| is_of_extension(row.oid))
+    // pgcrypto has this one beside PostgreSQL's own.
+    name == "gen_random_uuid"
+        || catalog::procedures_named(name).any(|row| is_of_extension(row.oid))
         || phantom_agg::aggregates_named(name).any(|row| is_of_extension(row.oid))
 }
 

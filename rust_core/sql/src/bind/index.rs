@@ -39,6 +39,7 @@ impl Key {
             is_unique: true,
             is_constraint: true,
             nulls_are_equal: self.nulls_are_equal,
+            included: self.included,
             ..NewIndex::default()
         }
     }
@@ -62,7 +63,6 @@ impl Binder<'_> {
             _ if !matches!(create.access_method.as_str(), "" | "btree") => {
                 return Err(self.absent_method(&create.access_method));
             }
-            _ if !create.index_including_params.is_empty() => "INCLUDE of an index",
             _ if !create.table_space.is_empty() => "TABLESPACE",
             _ if !create.options.iter().all(is_of_storage) => "WITH options of an index",
             _ => "",
@@ -93,7 +93,9 @@ impl Binder<'_> {
             };
             self.add_key(element, (&name, table.as_ref()), (&mut index, &mut formulas))?;
         }
-        check_width(index.keys.len())?;
+        index.included =
+            create.index_including_params.iter().map(included).collect::<Result<_>>()?;
+        check_width(index.keys.len() + index.included.len())?;
         index.name_expressions();
         let over = table.filter(|_| !index.is_plain()).map(|table| (table, formulas));
         let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
@@ -269,6 +271,28 @@ impl Binder<'_> {
         }
         Ok(all)
     }
+}
+
+/// The name of a column of INCLUDE.
+fn included(node: &protobuf::Node) -> Result<String> {
+    let Some(Node::IndexElem(element)) = inner(Some(node)) else {
+        return Err(Error::unsupported(words::of(inner(Some(node)))));
+    };
+    let what = match element {
+        _ if element.expr.is_some() => {
+            let message = "expressions are not supported in included columns";
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        _ if !element.collation.is_empty() => "a collation",
+        _ if !element.opclass.is_empty() => "an operator class",
+        _ if element.ordering() != SortByDir::SortbyDefault => "ASC/DESC options",
+        _ if element.nulls_ordering() != SortByNulls::SortbyNullsDefault => {
+            "NULLS FIRST/LAST options"
+        }
+        _ => return Ok(element.name.clone()),
+    };
+    let message = format!("including column does not support {what}");
+    Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message))
 }
 
 fn known<'t>(table: Option<&'t Arc<Table>>, (_, name): &TableName) -> Result<&'t Arc<Table>> {

@@ -41,7 +41,10 @@ impl Binder<'_> {
         found: &mut Constraints,
     ) -> Result<Like> {
         let range = clause.relation.as_ref().expect("LIKE names a table");
-        let source = self.look_up(range)?;
+        let source = match self.relation(&range.schemaname, &range.relname) {
+            Some(other) if other.kind() != "table" => other,
+            _ => self.look_up(range)?,
+        };
         if source.sequence.is_some() {
             let message = format!("relation \"{}\" is invalid in LIKE clause", source.name);
             return Err(self
@@ -122,6 +125,8 @@ impl Like {
             nulls_are_equal: index.nulls_are_equal,
             expressions: expressions.collect(),
             condition: index.condition.as_ref().map(|condition| condition.renumbered(&number)),
+            hnsw: index.hnsw,
+            included: index.included.iter().map(|attnum| self.name(*attnum)).collect(),
         }
     }
 

@@ -41,8 +41,8 @@ mod function;
 mod generated;
 mod grant;
 mod grouping;
-mod hnsw;
 mod grouping_sets;
+mod hnsw;
 #[cfg(test)]
 mod hostile;
 mod index;

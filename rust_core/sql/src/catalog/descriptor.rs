@@ -189,7 +189,7 @@ impl Column {
             value.map_err(|_| DecodeError::message("no value of the column"))?;
         }
         let is_dropped = fields >= 8 && input.bool()?;
-        let generated = (fields >= 9).then(|| Formula::read(input)).transpose()?;
+        let generated = if fields >= 9 { Formula::read_optional(input)? } else { None };
         skip(input, fields, 9)?;
         Ok(Self { name, ty, typmod, not_null, collation, default, missing, is_dropped, generated })
     }
@@ -440,7 +440,8 @@ impl Table {
         self.foreign_keys = keys.collect::<Result<_, _>>()?;
         self.referenced_by = (0..counted(input)?).map(|_| input.u32()).collect::<Result<_, _>>()?;
         let of_checks = self.checks.iter().flat_map(Check::columns);
-        let of_indexes = self.indexes.iter().flat_map(Index::reads);
+        let of_indexes =
+            self.indexes.iter().flat_map(|index| [index.reads(), index.included.clone()].concat());
         let of_keys = self.foreign_keys.iter().flat_map(|it| &it.columns).copied();
         if of_indexes.chain(of_keys).chain(of_checks).any(|column| self.column(column).is_none()) {
             return Err(DecodeError::message("a constraint names a column that is not there"));

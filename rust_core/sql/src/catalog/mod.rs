@@ -30,6 +30,7 @@ pub(crate) use rules::write_formulas;
 pub use rules::{
     Check, Comment, Deferral, ForeignKey, Formula, Index, IndexKey, KeyExpression, Referential,
 };
+pub(crate) use rules::{more_fields, write_more};
 pub use sequence::Sequence;
 pub use snapshot::CatalogSnapshot;
 pub use view::{View, ViewTable, ViewType};

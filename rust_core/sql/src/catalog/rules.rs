@@ -35,6 +35,8 @@ pub struct Index {
     pub condition: Option<Formula>,
     /// `USING hnsw`: the index has no entries, and replicas derive it from the rows.
     pub hnsw: Option<Hnsw>,
+    /// The columns of INCLUDE. They are only recorded: entries do not hold them.
+    pub included: Vec<u16>,
 }
 
 /// A column of an index. Its order is what DDL says of it; entries ascend, whatever it is.
@@ -259,14 +261,16 @@ impl Index {
     }
 
     /// Writes [oid, storage id, name, [[column, flags]..], unique, constraint, nulls are equal], and if it is
-    /// not plain [expression..] and its condition or null, then the options of `hnsw`. The flags of a column
+    /// not plain [expression..] and its condition or null, then the options of `hnsw` or null,
+    /// then the columns of INCLUDE. The flags of a column
     /// are 1: descending, 2: NULLs first.
     ///
     /// # Errors
     /// Those of the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        let is_short = self.is_plain() && self.hnsw.is_none();
-        out.array(if is_short { 7 } else { 9 + u64::from(self.hnsw.is_some()) })?;
+        let more = more_fields(self.hnsw, &self.included);
+        let is_short = self.is_plain() && more == 0;
+        out.array(if is_short { 7 } else { 9 + more })?;
         out.u32(self.oid)?.u32(self.storage_id)?.str(&self.name)?;
         out.array(self.keys.len() as u64)?;
         for key in &self.keys {
@@ -278,7 +282,7 @@ impl Index {
         if !is_short {
             write_formulas(&self.expressions, self.condition.as_ref(), out)?;
         }
-        self.hnsw.map_or(Ok(()), |hnsw| hnsw.write(out))
+        write_more(self.hnsw, &self.included, out)
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -299,19 +303,36 @@ impl Index {
             for _ in 0..counted(input)? {
                 expressions.push(KeyExpression::read(input)?);
             }
-            match input.datatype()? {
-                Type::Null => input.null()?,
-                _ => condition = Some(Formula::read(input)?),
-            }
+            condition = Formula::read_optional(input)?;
         }
         if keys.iter().filter(|key| key.column == 0).count() != expressions.len() {
             return Err(DecodeError::message("an index has as many expressions as it says"));
         }
         let hnsw = if fields > 9 { Hnsw::read(input)? } else { None };
-        skip(input, fields, 10)?;
+        let included = if fields > 10 { input.decode()? } else { Vec::new() };
+        skip(input, fields, 11)?;
         let index = Self { oid, storage_id, name, keys, is_unique, hnsw, ..Self::default() };
-        Ok(Self { is_constraint, nulls_are_equal, expressions, condition, ..index })
+        Ok(Self { is_constraint, nulls_are_equal, expressions, condition, included, ..index })
     }
+}
+
+/// The number of fields that `write_more` writes.
+pub(crate) fn more_fields<T>(hnsw: Option<Hnsw>, included: &[T]) -> u64 {
+    if included.is_empty() { u64::from(hnsw.is_some()) } else { 2 }
+}
+
+/// Writes the last fields of an index, as far as it has them: the options of `hnsw`, and INCLUDE.
+pub(crate) fn write_more<W: Write>(
+    hnsw: Option<Hnsw>,
+    included: &[impl minicbor::Encode<()>],
+    out: &mut Encoder<W>,
+) -> Written<W> {
+    match hnsw {
+        Some(hnsw) => hnsw.write(out)?,
+        None if included.is_empty() => {}
+        None => drop(out.null()?),
+    }
+    if included.is_empty() { Ok(()) } else { out.encode(included).map(drop) }
 }
 
 /// Writes what an index is over that is no column: [expression..], and its condition or null.
@@ -338,7 +359,14 @@ impl Formula {
         Ok(())
     }
 
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+    pub(super) fn read_optional(input: &mut Decoder<'_>) -> Result<Option<Self>, DecodeError> {
+        match input.datatype()? {
+            Type::Null => input.null().map(|()| None),
+            _ => Self::read(input).map(Some),
+        }
+    }
+
+    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         let (text, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
         skip(input, fields, 2)?;

@@ -3,6 +3,7 @@
 //! Their types, functions and views are built in, and work without them. Creating an extension only records it, as a
 //! schema with a reserved name, so that `pg_extension` and dumps show it.
 
+use phantom_types::functions::extensions::{PGCRYPTO_MARKER, UUID_OSSP_MARKER};
 use phantom_types::vector;
 
 use crate::catalog::{CatalogSnapshot, Distribution, Table};
@@ -31,6 +32,8 @@ pub const EXTENSIONS: &[Extension] = &[
     Extension { name: "citus", version: "12.1-1", comment: "distributed tables", marker: CITUS_SCHEMA, is_in_public: false },
     Extension { name: "vector", version: "0.8.0", comment: "vector data type and hnsw access method", marker: vector::EXTENSION_MARKER, is_in_public: true },
     Extension { name: "ruvector", version: "0.8.0", comment: "another name for vector", marker: "pg_ruvector", is_in_public: true },
+    Extension { name: "pgcrypto", version: "1.3", comment: "cryptographic functions", marker: PGCRYPTO_MARKER, is_in_public: true },
+    Extension { name: "uuid-ossp", version: "1.1", comment: "generate universally unique identifiers (UUIDs)", marker: UUID_OSSP_MARKER, is_in_public: true },
 ];
 
 impl Extension {

@@ -131,6 +131,8 @@ pub struct NewIndex {
     pub condition: Option<Formula>,
     /// `USING hnsw`.
     pub hnsw: Option<crate::catalog::Hnsw>,
+    /// The columns of INCLUDE.
+    pub included: Vec<String>,
 }
 
 impl NewIndex {
@@ -143,9 +145,9 @@ impl NewIndex {
     fn key_names(&self) -> Vec<String> {
         let mut names: Vec<String> = Vec::with_capacity(self.keys.len());
         let mut expressions = self.expressions.iter();
-        for key in &self.keys {
-            let expression = if key.column.is_empty() { expressions.next() } else { None };
-            let name = expression.map_or(&key.column, |expression| &expression.name);
+        for column in self.keys.iter().map(|key| &key.column).chain(&self.included) {
+            let expression = if column.is_empty() { expressions.next() } else { None };
+            let name = expression.map_or(column, |expression| &expression.name);
             let numbered = (1..).map(|n| format!("{name}{n}"));
             let mut free =
                 [name.clone()].into_iter().chain(numbered).filter(|it| !names.contains(it));

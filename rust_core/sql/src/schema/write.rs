@@ -9,7 +9,7 @@ use super::{
     Action, CreateSequence, CreateTable, CreateView, Drop, NewIndex, NewType, SchemaChange,
     TableName, Truncate, object_name,
 };
-use crate::catalog::{CatalogSnapshot, Table, write_formulas};
+use crate::catalog::{CatalogSnapshot, Table, more_fields, write_formulas, write_more};
 
 pub(super) type Out<'a> = Encoder<&'a mut Vec<u8>>;
 pub(crate) type Written = Result<(), minicbor::encode::Error<Infallible>>;
@@ -214,8 +214,9 @@ impl NewIndex {
     /// [name, [[column, flags]..], unique, constraint, nulls are equal], and if it is not plain what it is
     /// over as its descriptor has it; the flags of a column are 1: descending, 2: NULLs first.
     fn write(&self, names: &mut Names<'_>, out: &mut Out<'_>) -> Written {
-        let is_short = self.is_plain() && self.hnsw.is_none();
-        out.array(if is_short { 5 } else { 7 + u64::from(self.hnsw.is_some()) })?;
+        let more = more_fields(self.hnsw, &self.included);
+        let is_short = self.is_plain() && more == 0;
+        out.array(if is_short { 5 } else { 7 + more })?;
         if self.name.is_empty() {
             let label = if self.is_constraint { "key" } else { "idx" };
             out.str(&names.free(&self.key_names().join("_"), label))?;
@@ -231,7 +232,7 @@ impl NewIndex {
         if !is_short {
             write_formulas(&self.expressions, self.condition.as_ref(), out)?;
         }
-        self.hnsw.map_or(Ok(()), |hnsw| hnsw.write(out))
+        write_more(self.hnsw, &self.included, out)
     }
 }
 

@@ -62,6 +62,8 @@ pub(super) struct ShownIndex<'t> {
     pub storage_id: u32,
     /// Its columns in key order; an expression is shown as one.
     pub keys: Vec<(IndexKey, Cow<'t, Column>)>,
+    /// The columns of INCLUDE, with their numbers.
+    included: Vec<(u16, &'t Column)>,
     expressions: &'t [KeyExpression],
     condition: Option<&'t Formula>,
     hnsw: Option<Hnsw>,
@@ -92,6 +94,7 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         name: &table.primary_key_name,
         storage_id: index_of(table.oid),
         keys: table.primary_key.iter().filter_map(ascending).collect(),
+        included: Vec::new(),
         expressions: &[],
         condition: None,
         hnsw: None,
@@ -106,6 +109,7 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         name: &index.name,
         storage_id: index.storage_id,
         keys: index.parts().filter_map(key).collect(),
+        included: index.included.iter().filter_map(|at| Some((*at, table.column(*at)?))).collect(),
         expressions: &index.expressions,
         condition: index.condition.as_ref(),
         hnsw: index.hnsw,
@@ -129,14 +133,26 @@ impl ShownIndex<'_> {
         Cell::Numbers(self.keys.iter().map(|(key, column)| number(key, column)).collect())
     }
 
-    /// Its keys as its statement has them, without their order.
+    /// Its keys, and then the columns of INCLUDE, each with its number in the table.
+    fn attributes(&self) -> impl Iterator<Item = (u16, &Column)> {
+        let keys = self.keys.iter().map(|(key, column)| (key.column, &**column));
+        keys.chain(self.included.iter().map(|(attnum, column)| (*attnum, &**column)))
+    }
+
+    fn include_clause(&self) -> String {
+        let names: Vec<String> = self.included.iter().map(|(_, it)| quoted(&it.name)).collect();
+        if names.is_empty() { String::new() } else { format!(" INCLUDE ({})", names.join(", ")) }
+    }
+
+    /// Its keys as its statement has them, without their order, and then the columns of INCLUDE.
     pub fn shown_keys(&self, table: &Table, brief: bool) -> Vec<String> {
         let mut expressions = self.expressions.iter();
         let shown = |(key, column): &(IndexKey, Cow<'_, Column>)| match key.column {
             0 => expressions.next().map_or_else(String::new, |it| it.text(table, brief)),
             _ => quoted(&column.name),
         };
-        self.keys.iter().map(shown).collect()
+        let included = self.included.iter().map(|(_, column)| quoted(&column.name));
+        self.keys.iter().map(shown).chain(included).collect()
     }
 
     /// The clause of its constraint, as `pg_get_constraintdef` tells it.
@@ -147,7 +163,7 @@ impl ShownIndex<'_> {
             (false, true) => "UNIQUE NULLS NOT DISTINCT",
         };
         let names: Vec<String> = self.keys.iter().map(|(_, column)| quoted(&column.name)).collect();
-        format!("{kind} ({})", names.join(", "))
+        format!("{kind} ({}){}", names.join(", "), self.include_clause())
     }
 
     /// The statement that would make it; a brief one leaves the schema out.
@@ -177,9 +193,8 @@ impl ShownIndex<'_> {
                 hnsw_clause(hnsw, &keys, self.qualifier)
             );
         }
-        format!(
-            "CREATE {unique}INDEX {index} ON {schema}{name} USING btree ({keys}){nulls}{condition}"
-        )
+        let clauses = self.include_clause() + nulls + &condition;
+        format!("CREATE {unique}INDEX {index} ON {schema}{name} USING btree ({keys}){clauses}")
     }
 }
 
@@ -314,7 +329,7 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("reltuples", count.filter(|_| index.condition.is_none()).unwrap_or(0.0).into()),
                 ("relpersistence", persistence.into()),
                 ("relkind", "i".into()),
-                ("relnatts", index.keys.len().into()),
+                ("relnatts", index.attributes().count().into()),
                 ("relreplident", "n".into()),
             ])?;
         }
@@ -340,7 +355,7 @@ pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             attribute(rows, table.oid, attnum, column, more)?;
         }
         for index in indexes_of(table) {
-            for (attnum, (_, column)) in (1_i64..).zip(&index.keys) {
+            for (attnum, (_, column)) in (1_i64..).zip(index.attributes()) {
                 attribute(rows, index.oid, attnum, column, [])?;
             }
         }
@@ -402,12 +417,12 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             rows.add(&[
                 ("indexrelid", index.oid.into()),
                 ("indrelid", table.oid.into()),
-                ("indnatts", count.into()),
+                ("indnatts", index.attributes().count().into()),
                 ("indnkeyatts", count.into()),
                 ("indisunique", index.is_unique.into()),
                 ("indnullsnotdistinct", index.nulls_are_equal.into()),
                 ("indisprimary", index.is_primary.into()),
-                ("indkey", index.numbers(|key, _| key.column.into())),
+                ("indkey", Cell::Numbers(index.attributes().map(|(at, _)| at.into()).collect())),
                 ("indcollation", index.numbers(|_, of| collation_of(of.ty, of.collation).into())),
                 ("indclass", index.numbers(|_, column| class(column).into())),
                 ("indoption", index.numbers(|key, _| option(key))),

@@ -54,8 +54,13 @@ impl Dictionary {
 
     /// Whether the extension `vector` is in a schema outside the search path, as it is for `pg_dump`.
     pub fn hides_extension(&self) -> bool {
+        self.hides(vector::EXTENSION_MARKER)
+    }
+
+    /// The same for the extension that the schema `marker` records.
+    pub(super) fn hides(&self, marker: &str) -> bool {
         self.path.as_ref().is_some_and(|path| path.iter().all(|schema| schema != "public"))
-            && self.schema("public").and(self.schema(vector::EXTENSION_MARKER)).is_some()
+            && self.schema("public").and(self.schema(marker)).is_some()
     }
 
     /// What a type is called, in messages and by `format_type`; `None` for one that there is not.

@@ -372,9 +372,10 @@ impl Dictionary {
     pub fn named(&self, text: &str) -> String {
         const END: &str = "'::regclass";
         let name = |ty| self.type_name(ty, -1);
+        let text = crate::functions::extensions::qualify_calls(text, |marker| self.hides(marker));
         let text = &match &self.relations {
-            Some(relations) => with_type_names(text, &**relations, &name),
-            None => text.to_owned(),
+            Some(relations) => with_type_names(&text, &**relations, &name),
+            None => text,
         };
         let mut named = String::new();
         let mut rest = text.as_str();

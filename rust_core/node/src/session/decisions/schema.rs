@@ -339,10 +339,13 @@ fn needs(objects: &OwnObjects) -> u64 {
             let of_search = if table.search_mapping.is_some() { SEARCH } else { 0 };
             let has_vectors = table.columns.iter().any(|it| it.ty.has_vectors());
             let of_vectors = if has_vectors { crate::VECTORS } else { 0 };
+            let includes = table.indexes.iter().any(|index| !index.included.is_empty());
+            let of_options =
+                if includes || table.has_generated() { crate::APPLICATION_SQL } else { 0 };
             of_search
                 | of_vectors
                 | of_keys
-                | if table.has_generated() { crate::APPLICATION_SQL } else { 0 }
+                | of_options
                 | of_shards
                 | of_types
                 | of_indexes

@@ -208,7 +208,7 @@ mod tests {
                 .iter()
                 .any(|it| name.starts_with(it))
         };
-        let is_named = |name: &str| !name.is_empty() && !is_other(name);
+        let is_named = |name: &str| !name.is_empty() && !name.contains(' ') && !is_other(name);
         let named = catalog::PROCEDURES
             .iter()
             .filter(|row| is_named(row.name) && !catalog::is_of_extension(row.oid));
