@@ -9,8 +9,16 @@ import pytest
 from kit import regions
 from kit.availability import command
 from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import ROWS_GROUP, WAIT_S, leader_of, running_cluster, session, wait_caught_up
-from kit.members import running, wait_members, wait_state, wait_voters
+from kit.cluster import (
+    ROWS_GROUP,
+    WAIT_S,
+    leader_of,
+    running_cluster,
+    session,
+    wait_caught_up,
+    wait_until,
+)
+from kit.members import listed, running, wait_members, wait_state, wait_voters
 from kit.plans import (
     DISTRIBUTE_TENANTS,
     STRATEGIES,
@@ -26,6 +34,8 @@ from kit.spread import distribute, wait_spread
 from kit.steady import settled
 from kit.steady import settled as steady
 from kit.waiting import result
+
+from phantomdb.cluster.availability.roster import AWAY
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -92,7 +102,7 @@ class TestDistributedComprehensive:
                 with Tellers(cluster, books):
                     # A partial link: ap reaches only us, and must not depose the leaders in eu.
                     with here.cut_from([far]):
-                        wait_state([ap], eu, "unreachable")
+                        wait_until(ap, "ap misses eu", lambda: listed(ap)[eu.name].state in AWAY)
                         books.wait_for(5, through=[eu, us])
                         assert leader_of(cluster, ROWS_GROUP) is eu
 

@@ -83,7 +83,7 @@ def linked(name, nodes, tables, directory, **options):
 def cluster_over(directory, regions):
     """Run a node in a network namespace for each entry of `regions`, with delay between regions.
 
-    Gives the `nodes`, and by node name their `places` and `regions`.
+    Gives `nodes` and `node` as a `Cluster` has them, and `places` and `regions` by node name.
     """
     with far_places(BETWEEN_REGIONS, len(regions), regions=regions) as places, ExitStack() as stack:
         nodes = [
@@ -110,6 +110,7 @@ def cluster_over(directory, regions):
             names = [node.name for node in nodes]
             yield SimpleNamespace(
                 nodes=nodes,
+                node=dict(zip(names, nodes, strict=True)).get,
                 places=dict(zip(names, places, strict=True)),
                 regions=dict(zip(names, regions, strict=True)),
             )
