@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.errors import NotSupported, PhantomError
 from phantomdb.base.world import Address
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
@@ -22,6 +22,7 @@ from phantomdb.client.view import NotANode, Unreachable
 #: Errors that another attempt or another node may not have: no connection, no leader, a conflict,
 #: an unknown outcome, a shutdown, a time limit, and no memory or session.
 TRANSIENT = frozenset({"08001", "57P03", "40001", "40003", "57P01", "57014", "53200", "53300"})
+_NO_ROUTE = (http.client.NOT_FOUND, http.client.METHOD_NOT_ALLOWED)
 _RETRY_S = 0.2
 #: The interval between reads of the members' addresses.
 _DISCOVER_S = 10.0
@@ -146,6 +147,9 @@ class ClusterConnection:
             with self._lock:
                 self._idle.append((admin.address, connection))
         self.cluster = self.cluster or reply.headers.get("phantom-cluster", "")
+        if response.status in _NO_ROUTE and "phantom-cluster" not in reply.headers:
+            hint = "Backups and feeds need a node's admin address, and all nodes upgraded."
+            raise NotSupported(f"{admin.address} has no route {path}", hint=hint)
         if response.status >= http.client.MULTIPLE_CHOICES:
             raise admin.refusal(path, response.status, reply.body.decode(errors="replace"))
         if "phantom-cluster" not in reply.headers:

@@ -110,8 +110,7 @@ def test_prune_keeps_the_newest_chain_whole(made, folder, tmp_path):
     assert (
         invoke("restore", folder, "--data", tmp_path / "old", "--at", made.times[0]).exit_code == 2
     )
-    with restored(folder, tmp_path) as cluster:
-        assert values(cluster) == ["spoiled", "spoiled", "last"]
+    assert invoke("restore", folder, "--data", tmp_path / "new").exit_code == 0
 
 
 def test_prune_deletes_nothing_if_what_stays_is_damaged(folder):
@@ -188,6 +187,7 @@ def test_only_the_owner_can_read_a_backup(made):
 @pytest.mark.slow
 def test_nodes_that_join_a_restored_one_get_all_rows(made, tmp_path):
     with restored(made.folder, tmp_path) as cluster:
+        assert values(cluster) == ["spoiled", "spoiled", "last"]
         first, second, third = cluster.nodes[0], cluster.add(), cluster.add()
         wait_moved(first, [first, second, third])
         for node in (second, third):
@@ -207,18 +207,26 @@ def test_nodes_that_join_a_restored_one_get_all_rows(made, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_search_index_is_rebuilt_from_the_restored_rows(tmp_path):
-    query = {"match": {"title": "redfox"}}
+def test_search_and_vector_indexes_are_rebuilt_from_the_restored_rows(tmp_path):
+    query = {"query": {"match": {"title": "redfox"}}}
     with running_cluster(tmp_path / "old", nodes=1, serves_search=True) as cluster:
         with client_of(*cluster.nodes) as client:
             name = load(client, corpus(200), shards=2, replicas=0)
-            wanted = client.count(index=name, query=query)["count"]
+            wanted = client.count(index=name, body=query)["count"]
+        with session(cluster.nodes[0]) as db:
+            db.execute("CREATE EXTENSION vector; CREATE TABLE points (k int, v vector(2))")
+            db.execute("INSERT INTO points SELECT n, ARRAY[n, 0] FROM generate_series(1, 500) n")
+            db.execute("CREATE INDEX near ON points USING hnsw (v vector_l2_ops)")
         back_up(cluster.nodes[0], tmp_path / "backups")
     with (
         restored(tmp_path / "backups", tmp_path / "new", serves_search=True) as cluster,
         client_of(*cluster.nodes) as client,
     ):
-        assert client.count(index=name, query=query)["count"] == wanted > 0
+        assert client.count(index=name, body=query)["count"] == wanted > 0
+        with session(cluster.nodes[0]) as db:
+            nearest = "SELECT k FROM points ORDER BY v <-> '[7.1, 0]' LIMIT 2"
+            assert "near" in str(db.execute(f"EXPLAIN {nearest}").fetchall())
+            assert db.execute(nearest).fetchall() == [(7,), (8,)]
 
 
 @pytest.mark.slow

@@ -1,0 +1,36 @@
+"""Backups of every format are restored whole, and so are backups of the first release's tables."""
+
+import tarfile
+from pathlib import Path
+
+import pytest
+from kit.backups import back_up, restored, run
+from kit.cluster import running_cluster, session
+from upgrade import workload
+from upgrade.test_clusters import check_answers, check_rules, extract
+
+from phantomdb.backup.files import FORMAT
+
+HERE = Path(__file__).parent
+
+
+@pytest.mark.parametrize("number", range(1, FORMAT + 1))
+def test_a_recorded_backup_is_restored_whole(number, tmp_path):
+    expected = extract(HERE / f"backup-{number}" / "folder.tar.xz", tmp_path)
+    with restored(tmp_path / "backups", tmp_path / "new") as cluster:
+        check_answers(cluster.nodes[0], expected)
+        for schema in workload.SCHEMAS:
+            check_rules(cluster.nodes[0], schema)
+
+
+@pytest.mark.slow
+def test_a_table_of_the_first_release_is_fed_and_backed_up(tmp_path):
+    with tarfile.open(HERE / "b647fcc" / "stopped.tar.xz") as tar:
+        tar.extractall(tmp_path, filter="data")
+    (tmp_path / "data").rename(tmp_path / "n1")
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        *rows, _ = run("feed", "plain", "--once", "--address", cluster.nodes[0].admin)
+        assert [tuple(it["after"].values()) for it in rows] == [(1, "a"), (2, "b")]
+        back_up(cluster.nodes[0], tmp_path / "backups")
+    with restored(tmp_path / "backups", tmp_path / "new") as copy, session(copy.nodes[0]) as db:
+        assert db.execute("SELECT * FROM plain ORDER BY 1").fetchall() == [(1, "a"), (2, "b")]
