@@ -93,8 +93,11 @@ impl NodeCore {
         self.search_for_dropped();
     }
 
-    /// The timestamp up to which retention holds, and the record of them in the log, allow collection.
-    fn limit_of_holds(&mut self, now: Nanos) -> Timestamp {
+    /// Before a collection that is due, requests a barrier if this node may have missed a retention hold.
+    pub(super) fn look_for_holds(&mut self, now: Nanos) {
+        if now < self.collection.next {
+            return;
+        }
         let (group, replication) = (self.catalog.group(), &self.replication);
         let is_in_touch =
             replication.is_readable(group) && replication.leader(group) != NodeId::NONE;
@@ -106,6 +109,10 @@ impl NodeCore {
             }
             _ => {}
         }
+    }
+
+    /// The timestamp up to which retention holds, and the record of them in the log, allow collection.
+    fn limit_of_holds(&mut self) -> Timestamp {
         let is_short = self.replication.disk().is_short();
         let held = if is_short {
             Timestamp::MAX
@@ -123,7 +130,7 @@ impl NodeCore {
     fn collect_versions(&mut self, now: Nanos) {
         let newest_ms = self.replication.hlc().ms();
         let wanted = Timestamp::from_ms(newest_ms.saturating_sub(self.collection.keep_ns / MS));
-        let wanted = wanted.min(self.limit_of_holds(now));
+        let wanted = wanted.min(self.limit_of_holds());
         let horizon = Arc::clone(self.leaders.horizon());
         horizon.advance(wanted.min(self.announcements.oldest_peer_read(now)));
         let engine = Arc::clone(self.replication.engine());

@@ -278,8 +278,10 @@ impl NodeCore {
     /// # Errors
     /// A fatal error, such as a failed sync or corruption. The caller must end the process.
     pub fn poll(&mut self) -> Result<Effects, Error> {
+        let now = self.clock.monotonic_ns();
+        self.look_for_holds(now);
         let (moved, sleep_ns) = self.turn()?;
-        self.collect(self.clock.monotonic_ns());
+        self.collect(now);
         if self.memory.has_fallen_by(TRIMMED_BYTES) {
             self.runtime.submit(Pool::Sql, Box::new(trim));
         }
