@@ -2,7 +2,8 @@
 
 Both servers have one copy, `m = 16` and `ef_construction = 64`. pgvector builds in memory with a
 worker for each core. For each filter, each side gets the least `hnsw.ef_search` at which its recall
-reaches 0.98; pgvector scans iteratively. One client sends prepared queries with binary vectors.
+reaches 0.98; pgvector scans iteratively, in its faster order.
+One client sends prepared queries with binary vectors.
 
 PHANTOM_VECTORS is the number of rows, and PHANTOM_VECTOR_QUERIES that of queries in a round.
 """
@@ -28,7 +29,7 @@ PEER_SETTINGS = DURABLE | {
     "maintenance_work_mem": "1GB",
     "max_wal_size": "4GB",
     "max_parallel_maintenance_workers": str(len(os.sched_getaffinity(0))),
-    "hnsw.iterative_scan": "strict_order",
+    "hnsw.iterative_scan": "relaxed_order",
 }
 
 

@@ -162,6 +162,28 @@ def test_a_graph_finds_neighbours_under_any_filter(db):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("operator", "name"), CLASSES.items())
+def test_a_graph_copes_with_copies_nulls_and_huge_values(db, operator, name):
+    source = Embeddings(dimensions=16)
+    items, queries = Items(source.draw(6_000)), source.draw(20)
+    items.vectors[:3_000:2] = items.vectors[0]
+    items.vectors[1:300:2] = 0
+    db.execute(TABLE.format(16))
+    items.copy(db)
+    db.execute("UPDATE items SET embedding = NULL WHERE id % 11 = 0")
+    db.execute("INSERT INTO items VALUES (-1, 0, %s)", (text([3e38, -3e38] * 8),))
+    db.execute(f"CREATE INDEX ON items USING hnsw (embedding {name}); SET hnsw.ef_search = 100")
+    found = 0
+    for query in [*queries, items.vectors[0]]:
+        distances = f"""SELECT embedding {operator} '{text(query)}' FROM items
+            WHERE id <> -1 ORDER BY 1 LIMIT 10"""
+        assert searches(db, distances) == ["hnsw"]
+        farthest = scanned(db, distances)[-1]
+        found += sum(it <= farthest for it in ids(db, distances))
+    assert found >= 0.97 * 210
+
+
+@pytest.mark.slow
 def test_a_transaction_too_large_for_one_entry_is_seen_by_itself_alone(
     database, line, sharding_node
 ):

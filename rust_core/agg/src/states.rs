@@ -190,6 +190,17 @@ impl States {
                 })
             });
         }
+        self.add_column(groups, column, selection)
+    }
+
+    /// Accumulates the rows of an aggregate whose state is a single value or sum.
+    fn add_column(
+        &mut self,
+        groups: Groups<'_>,
+        column: &Column,
+        selection: Selection<'_>,
+    ) -> Result<()> {
+        let function = self.aggregate.function;
         let (greater, all) = (function == Function::Max, function == Function::All);
         let heap_bytes = &mut self.heap_bytes;
         match (&mut self.vectors, column.values()) {

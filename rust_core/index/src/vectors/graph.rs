@@ -10,7 +10,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::ops::Range;
+use std::ops::{BitXor, Range};
 
 use phantom_base::sync::{AtomicU32, Ordering};
 use phantom_types::vector::distance::{Element, Metric, inner_product, l2_squared};
@@ -134,9 +134,12 @@ pub(super) struct Graph<'a, E, W> {
 pub(super) fn load_ahead<'a, E: Element + 'a>(vectors: impl Iterator<Item = &'a [E]>) {
     let mut bits = 0;
     for vector in vectors {
-        for line in vector[..vector.len().min(AHEAD_ELEMENTS)].chunks(LINE_ELEMENTS) {
-            bits ^= line[0].value().to_bits();
-        }
+        let first = |line: &[E]| line[0].value().to_bits();
+        bits ^= match vector.first_chunk::<AHEAD_ELEMENTS>() {
+            // A fixed length lets the compiler unroll this.
+            Some(head) => head.chunks(LINE_ELEMENTS).map(first).fold(0, BitXor::bitxor),
+            None => vector.chunks(LINE_ELEMENTS).map(first).fold(0, BitXor::bitxor),
+        };
     }
     std::hint::black_box(bits);
 }
@@ -199,6 +202,9 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
                 fresh[length] = node;
                 length += usize::from(mark(node));
             }
+            // The nearest pending node is usually the next, so its list is loaded along with the vectors.
+            let following = pending.peek().map_or(next, |it| it.0).node();
+            std::hint::black_box(self.neighbours(following, layer).next());
             load_ahead(fresh[..length].iter().map(|node| self.vector(*node)));
             for node in &fresh[..length] {
                 let near = self.near(query, *node);

@@ -22,15 +22,12 @@ impl Binder<'_> {
         }
         let list = match inner(comment.object.as_deref()) {
             Some(Node::List(list)) => list,
-            Some(Node::String(name)) if kind == ObjectType::ObjectSchema => {
-                return Ok(Self::comment_on_schema(&name.sval, said));
-            }
-            Some(Node::String(name)) if kind == ObjectType::ObjectExtension => {
-                return self.comment_on_extension(&name.sval, said);
-            }
-            Some(Node::String(name)) if kind == ObjectType::ObjectRole => {
-                return Ok(self.comment_on_role(&name.sval, said));
-            }
+            Some(Node::String(name)) => match kind {
+                ObjectType::ObjectSchema => return Ok(Self::comment_on_schema(&name.sval, said)),
+                ObjectType::ObjectExtension => return self.comment_on_extension(&name.sval, said),
+                ObjectType::ObjectRole => return Ok(self.comment_on_role(&name.sval, said)),
+                _ => return Err(absent()),
+            },
             _ => return Err(absent()),
         };
         let mut names = strings_of(&list.items);

@@ -167,7 +167,13 @@ pub(crate) fn write_real(value: f32, extra_float_digits: i32, out: &mut String) 
 
 /// As `shortest`, of a float4.
 fn shortest_real(value: f32) -> String {
-    let text = format!("{value:e}");
+    let mut text = format!("{value:e}");
+    let digits = text.bytes().take_while(|&byte| byte != b'e').filter(u8::is_ascii_digit).count();
+    if value.fract() != 0.0 && (f64::from(value) * FRACTIONS).fract() == 0.0 {
+        // Of two that are equally close, the even one.
+        let even = format!("{value:.*e}", digits - 1);
+        text = if even.parse() == Ok(value) { even } else { text };
+    }
     if !(REAL_HALF_WAY_MIN..REAL_HALF_WAY_MAX).contains(&value.abs()) {
         return text;
     }
@@ -175,7 +181,6 @@ fn shortest_real(value: f32) -> String {
         let (more, less) = beside(text);
         [more, less].iter().any(|text| text.parse() != Ok(value.abs()))
     };
-    let digits = text.bytes().take_while(|&byte| byte != b'e').filter(u8::is_ascii_digit).count();
     (digits..=9)
         .map(|digits| format!("{value:.*e}", digits - 1))
         .find(|longer| longer.parse() == Ok(value) && !is_half_way(longer))

@@ -61,17 +61,14 @@ fn sum<E: Element>(a: &[f32], b: &[E], term: impl Fn(f32, f32) -> f32) -> f32 {
     let ((a, a_rest), (b, b_rest)) = (a.as_chunks::<LANES>(), b.as_chunks::<LANES>());
     let mut lanes = [0.0; LANES];
     for (a, b) in a.iter().zip(b) {
-        for lane in 0..LANES {
-            lanes[lane] += term(a[lane], b[lane].value());
-        }
+        lanes = std::array::from_fn(|at| lanes[at] + term(a[at], b[at].value()));
     }
-    for width in [8, 4, 2, 1] {
-        for lane in 0..width {
-            lanes[lane] += lanes[lane + width];
-        }
-    }
+    // If the compiler sees the sums below, it shuffles the accumulators in the loop, which halves its speed.
+    let lanes = std::hint::black_box(lanes);
+    let four: [f32; 4] =
+        std::array::from_fn(|at| (lanes[at] + lanes[at + 4]) + (lanes[at + 8] + lanes[at + 12]));
     let rest = a_rest.iter().zip(b_rest).map(|(a, b)| term(*a, b.value()));
-    rest.fold(lanes[0], |sum, term| sum + term)
+    four.into_iter().chain(rest).fold(0.0, |sum, term| sum + term)
 }
 
 /// The square of the Euclidean distance.

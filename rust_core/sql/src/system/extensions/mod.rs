@@ -60,9 +60,15 @@ pub(super) fn add_bit(rows: &mut Rows) -> Result<()> {
         ("typnamespace", PG_CATALOG.into()),
         ("typowner", POSTGRES.into()),
         ("typlen", (-1).into()),
-        ("typtype", "b".into()),
+        ("typbyval", false.into()),
         ("typcategory", "V".into()),
         ("typarray", BIT_ARRAY.into()),
+        ("typinput", 1564.into()),
+        ("typoutput", 1565.into()),
+        ("typreceive", 2456.into()),
+        ("typsend", 2457.into()),
+        ("typalign", "i".into()),
+        ("typstorage", "x".into()),
     ])
 }
 
