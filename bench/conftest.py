@@ -1,14 +1,9 @@
-"""Lets suites import the tests' kit and their own, and refuses to measure the test build."""
+"""Refuses to measure the test build."""
 
 import sys
 from pathlib import Path
 
 import pytest
-
-HERE = Path(__file__).parent
-
-# Two folders have the name `kit`, and are one package.
-sys.path += [str(HERE.parent / "tests"), str(HERE)]
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -10,6 +10,8 @@ export CARGO_TARGET_DIR="$cache/target" CARGO_INCREMENTAL=1 MYPY_CACHE_DIR="$cac
 export PIP_DISABLE_PIP_VERSION_CHECK=1
 # Every pytest worker would compile all test files again.
 unset PYTHONDONTWRITEBYTECODE
+# These name a cluster for the acceptance suite, which would then leave out all other tests.
+unset PHANTOMDB_TEST_HOST RUVECTOR_HOST
 
 wheel_sources=(Cargo.toml Cargo.lock pyproject.toml README.md LICENSE phantomdb rust_core)
 

@@ -11,6 +11,7 @@ import hypothesis
 import pytest
 from _pytest.runner import runtestprotocol
 from kit.cluster import running_cluster, terms
+from kit.lending import lent_cluster
 from kit.servers import has_postgres, postgres
 from kit.spread import start_shard_groups
 
@@ -79,14 +80,14 @@ def sharding_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProc
 @pytest.fixture(scope="session")
 def search_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Run three nodes with search listeners, for all tests that do them no harm."""
-    with running_cluster(tmp_path_factory.mktemp("search-three"), serves_search=True) as cluster:
+    with lent_cluster(tmp_path_factory.mktemp("search-three"), serves_search=True) as cluster:
         yield cluster
 
 
 @pytest.fixture(scope="session")
 def sharding_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Run three nodes for tests that distribute tables."""
-    with running_cluster(tmp_path_factory.mktemp("three-sharded"), nodes=3) as cluster:
+    with lent_cluster(tmp_path_factory.mktemp("three-sharded"), nodes=3) as cluster:
         start_shard_groups(cluster, 32)
         yield cluster
 
@@ -108,7 +109,7 @@ def cache_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess
 @pytest.fixture(scope="session")
 def cache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Run three nodes with Redis listeners."""
-    with running_cluster(tmp_path_factory.mktemp("three-cache"), serves_resp=True) as cluster:
+    with lent_cluster(tmp_path_factory.mktemp("three-cache"), serves_resp=True) as cluster:
         yield cluster
 
 

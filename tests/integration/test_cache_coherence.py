@@ -15,26 +15,42 @@ import pytest
 import redis
 from kit.cluster import running_cluster, session, wait_until
 from kit.gauges import metric
+from kit.lending import three_of
+from kit.named import TARGET
 from kit.resp import client, login_role, memory_limit
 
 from phantomdb.caching.space.settings import POLICIES
 
-pytestmark = pytest.mark.redis
+pytestmark = [pytest.mark.redis, pytest.mark.portable(listener="resp")]
 
 USERS = """
-    CREATE TABLE users (id int PRIMARY KEY, name text NOT NULL, visits int CHECK (visits >= 0));
-    ALTER TABLE users SET (phantom.key_prefix = 'user:', phantom.follow_prefix = 'page:');
-    INSERT INTO users SELECT n, 'user ' || n, 0 FROM generate_series(1, 20) n
+    CREATE TABLE acceptance_users (
+        id int PRIMARY KEY, name text NOT NULL, visits int CHECK (visits >= 0)
+    );
+    ALTER TABLE acceptance_users
+        SET (phantom.key_prefix = 'acceptance:user:', phantom.follow_prefix = 'acceptance:page:');
+    INSERT INTO acceptance_users SELECT n, 'user ' || n, 0 FROM generate_series(1, 20) n
 """
 
 
 @pytest.fixture
-def caches(cache_cluster):
-    """A client of each node, in alternating protocols, on an empty database."""
+def caches(cache_cluster, request):
+    """A client of each node, in alternating protocols, on an empty database.
+
+    Tables are bound to database 0. On a named cluster, that one is never flushed.
+    """
+    options = {"db": 0} if "db" in request.fixturenames else {}
     with ExitStack() as stack:
-        nodes = enumerate(cache_cluster.nodes)
-        clients = [stack.enter_context(client(node, protocol=2 + at % 2)) for at, node in nodes]
-        clients[0].flushall()
+        clients = [
+            stack.enter_context(client(node, protocol=2 + at % 2, **options))
+            for at, node in enumerate(three_of(cache_cluster))
+        ]
+        if not TARGET:
+            clients[0].flushall()
+        elif options:
+            stack.callback(clients[0].delete, "acceptance:changes")
+        else:
+            clients[0].flushdb()
         yield clients
 
 
@@ -45,10 +61,14 @@ def cache(caches):
 
 @pytest.fixture
 def db(cache_cluster):
-    with session(cache_cluster.nodes[0]) as db:
+    first = cache_cluster.nodes[0]
+    with TARGET.connect(first.pg, "postgres") if TARGET else session(first) as db:
         db.execute(USERS)
+        for node in cache_cluster.nodes:
+            with client(node, db=0) as cache:
+                wait_until(node, "it has the prefix", lambda it=cache: it.get("acceptance:user:1"))
         yield db
-        db.execute("DROP TABLE users")
+        db.execute("DROP TABLE acceptance_users")
 
 
 def is_refused(cache):
@@ -74,6 +94,7 @@ class TestRedisCacheSetup:
             ):
                 cache.ping()
 
+    @pytest.mark.own_nodes
     def test_redis_info(self, cache_cluster, cache):
         before = cache.info()
         assert before["redis_version"].startswith("7.")
@@ -92,6 +113,7 @@ class TestRedisCacheSetup:
         assert metric(cache_cluster.nodes[0], "phantomdb_resp_hits_total") == after["keyspace_hits"]
 
     @pytest.mark.slow
+    @pytest.mark.own_nodes
     @pytest.mark.parametrize("policy", POLICIES)
     def test_redis_memory_policy(self, cache_cluster, caches, policy):
         """Half of 120 keys expire. A quarter, of both kinds, is used or expires last."""
@@ -170,43 +192,56 @@ class TestCacheOperations:
 class TestCacheWithDatabase:
     def test_cache_database_sync(self, caches, db):
         cache = caches[1]
-        assert json.loads(cache.get("user:7")) == {"id": 7, "name": "user 7", "visits": 0}
+        assert json.loads(cache.get("acceptance:user:7")) == {
+            "id": 7,
+            "name": "user 7",
+            "visits": 0,
+        }
         with db.transaction():
-            db.execute("UPDATE users SET name = 'Ada' WHERE id IN (7, 8)")
-            assert cache.hget("user:7", "name") == b"user 7"
-        assert [json.loads(it)["name"] for it in cache.mget("user:7", "user:8")] == ["Ada"] * 2
-        together = cache.pipeline().set("user:30", '{"name": "Bo"}').hincrby("user:30", "visits", 2)
-        together.delete("user:8").incr("changes").hgetall("user:30")
+            db.execute("UPDATE acceptance_users SET name = 'Ada' WHERE id IN (7, 8)")
+            assert cache.hget("acceptance:user:7", "name") == b"user 7"
+        assert [
+            json.loads(it)["name"] for it in cache.mget("acceptance:user:7", "acceptance:user:8")
+        ] == ["Ada"] * 2
+        together = (
+            cache.pipeline()
+            .set("acceptance:user:30", '{"name": "Bo"}')
+            .hincrby("acceptance:user:30", "visits", 2)
+        )
+        together.delete("acceptance:user:8").incr("acceptance:changes").hgetall(
+            "acceptance:user:30"
+        )
         row = {b"id": b"30", b"name": b"Bo", b"visits": b"2"}
         assert together.execute() == [True, 2, 1, 1, row]
-        found = db.execute("SELECT * FROM users WHERE id IN (8, 30)").fetchall()
+        found = db.execute("SELECT * FROM acceptance_users WHERE id IN (8, 30)").fetchall()
         assert found == [(30, "Bo", 2)]
 
     @pytest.mark.parametrize("rounds", [30, pytest.param(1_000, marks=pytest.mark.slow)])
     def test_cache_invalidation_on_update(self, caches, db, rounds):
         for visits in range(1, rounds + 1):
-            db.execute("UPDATE users SET visits = $1 WHERE id = 7", (visits,))
-            assert json.loads(caches[1 + visits % 2].get("user:7"))["visits"] == visits
+            db.execute("UPDATE acceptance_users SET visits = $1 WHERE id = 7", (visits,))
+            assert json.loads(caches[1 + visits % 2].get("acceptance:user:7"))["visits"] == visits
 
+    @pytest.mark.own_nodes
     def test_cache_miss_loads_from_database(self, caches, db):
         """No step fills a cache: the first read of a row is a read of the table, like any other."""
-        db.execute("INSERT INTO users VALUES (99, 'cold', 1)")
+        db.execute("INSERT INTO acceptance_users VALUES (99, 'cold', 1)")
         together = threading.Barrier(50)
 
         def read(number):
             together.wait()
-            return json.loads(caches[number % 3].get("user:99"))
+            return json.loads(caches[number % 3].get("acceptance:user:99"))
 
         with ThreadPoolExecutor(50) as pool:
             assert list(pool.map(read, range(50))) == [{"id": 99, "name": "cold", "visits": 1}] * 50
-        assert (caches[0].get("user:100"), caches[0].dbsize()) == (None, 0)
+        assert (caches[0].get("acceptance:user:100"), caches[0].dbsize()) == (None, 0)
 
 
 class TestCachePerformance:
     def test_cache_vs_database_performance(self, cache, db, record_property):
-        select = "SELECT row_to_json(u)::text FROM users u WHERE id = 7"
+        select = "SELECT row_to_json(u)::text FROM acceptance_users u WHERE id = 7"
         readers = {
-            "get": lambda: cache.get("user:7").decode(),
+            "get": lambda: cache.get("acceptance:user:7").decode(),
             "select": lambda: db.execute(select).fetchone()[0],
         }
         for name, read in readers.items():
@@ -238,7 +273,7 @@ class TestCacheStrategies:
         with running_cluster(tmp_path, serves_resp=True) as cluster:
             with session(cluster.nodes[0]) as db, client(cluster.nodes[1]) as cache:
                 db.execute(USERS)
-                assert cache.set("user:7", '{"name": "Ada"}')
+                assert cache.set("acceptance:user:7", '{"name": "Ada"}')
                 assert cache.rpush("queue", "job") == 1
                 cache.config_set("maxmemory", "1gb")
             for node in cluster.nodes:
@@ -248,24 +283,29 @@ class TestCacheStrategies:
             for node in cluster.nodes:
                 node.wait_ready()
             with session(cluster.nodes[2]) as db, client(cluster.nodes[0]) as cache:
-                assert db.execute("SELECT name FROM users WHERE id = 7").fetchone() == ("Ada",)
-                assert (cache.hget("user:7", "name"), cache.lpop("queue")) == (b"Ada", b"job")
+                assert db.execute("SELECT name FROM acceptance_users WHERE id = 7").fetchone() == (
+                    "Ada",
+                )
+                assert (cache.hget("acceptance:user:7", "name"), cache.lpop("queue")) == (
+                    b"Ada",
+                    b"job",
+                )
                 assert cache.config_get("maxmemory") == {"maxmemory": str(2**30)}
 
     def test_cache_aside_pattern(self, caches, db):
         cache, other = caches[1:]
-        assert cache.get("page:1") is None
-        assert cache.set("page:1", "fresh", ex=100)
-        assert other.get("page:1") == b"fresh"
-        db.execute("UPDATE users SET visits = 1 WHERE id = 2")
-        assert other.get("page:1") == b"fresh"
-        db.execute("UPDATE users SET visits = 1 WHERE id = 1")
-        assert [it.get("page:1") for it in caches] == [None] * 3
+        assert cache.get("acceptance:page:1") is None
+        assert cache.set("acceptance:page:1", "fresh", ex=100)
+        assert other.get("acceptance:page:1") == b"fresh"
+        db.execute("UPDATE acceptance_users SET visits = 1 WHERE id = 2")
+        assert other.get("acceptance:page:1") == b"fresh"
+        db.execute("UPDATE acceptance_users SET visits = 1 WHERE id = 1")
+        assert [it.get("acceptance:page:1") for it in caches] == [None] * 3
 
         # A slow reader misses, the row changes, and a second reader misses before the first fills.
-        assert cache.get("page:3") is None
-        db.execute("UPDATE users SET name = 'new' WHERE id = 3")
-        assert cache.get("page:3") is None
-        assert cache.set("page:3", "stale", ex=100)
-        assert [it.get("page:3") for it in caches] == [None] * 3
-        assert cache.keys("page:*") == []
+        assert cache.get("acceptance:page:3") is None
+        db.execute("UPDATE acceptance_users SET name = 'new' WHERE id = 3")
+        assert cache.get("acceptance:page:3") is None
+        assert cache.set("acceptance:page:3", "stale", ex=100)
+        assert [it.get("acceptance:page:3") for it in caches] == [None] * 3
+        assert cache.keys("acceptance:page:*") == []

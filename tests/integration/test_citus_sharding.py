@@ -15,11 +15,15 @@ from kit.bank import Books, Tellers, audit, open_bank, wait_resolved
 from kit.cluster import running_cluster, session, wait_until
 from kit.databases import Database, fresh_database
 from kit.gauges import metric
+from kit.lending import lent_cluster
+from kit.named import TARGET
 from kit.plans import placements, strategies
 from kit.rebalancing import copies, wait_moved
 from kit.spread import rows_by_shard, shard_of, start_shard_groups, wait_spread
 from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, text, top_10
 from psycopg import errors
+
+pytestmark = [pytest.mark.citus, pytest.mark.portable(nodes=3)]
 
 SCHEMA = """
     CREATE EXTENSION IF NOT EXISTS citus;
@@ -50,7 +54,7 @@ MOVE = "UPDATE entries SET amount = amount + %s WHERE namespace = %s AND id = %s
 @pytest.fixture(scope="module")
 def shared_cluster(tmp_path_factory):
     """Make `steady_cluster` one in which no node holds all shards."""
-    with running_cluster(tmp_path_factory.mktemp("four-sharded"), nodes=4) as cluster:
+    with lent_cluster(tmp_path_factory.mktemp("four-sharded"), nodes=4) as cluster:
         start_shard_groups(cluster, 32)
         yield cluster
 
@@ -58,8 +62,9 @@ def shared_cluster(tmp_path_factory):
 @pytest.fixture
 def sessions(steady_cluster):
     """Give a session on each node, in a fresh database with the empty tables."""
-    with fresh_database(steady_cluster.nodes[0].pg.port) as made, ExitStack() as stack:
-        gateways = [Database(node.pg.port, made.name) for node in steady_cluster.nodes]
+    addresses = [node.pg for node in steady_cluster.nodes]
+    with fresh_database(addresses[0].port, host=addresses[0].host) as made, ExitStack() as stack:
+        gateways = [Database(it.port, made.name, it.host) for it in addresses]
         opened = [stack.enter_context(closing(gateway.connect())) for gateway in gateways]
         opened[0].execute(SCHEMA)
         yield opened
@@ -122,7 +127,7 @@ class TestCitusClusterSetup:
             wait_until(
                 node,
                 "all nodes reach each other",
-                lambda db=db: db.execute(health).fetchall() == [(True,)] * 16,
+                lambda db=db: db.execute(health).fetchall() == [(True,)] * len(sessions) ** 2,
             )
 
     def test_distributed_tables_exist(self, sessions):
@@ -147,13 +152,13 @@ class TestCitusClusterSetup:
 
 
 class TestShardDistribution:
-    def test_shard_count_per_table(self, db):
+    def test_shard_count_per_table(self, sessions, db):
         db.execute("CREATE TABLE small (k int PRIMARY KEY)")
         db.execute("SELECT create_distributed_table('small', 'k', shard_count => 8)")
         counts = "SELECT logicalrelid::text, count(*) FROM pg_dist_shard GROUP BY 1"
         assert dict(rows(db, counts)) == {"entries": 32, "tenants": 32, "small": 8, "kinds": 1}
         replicas = "SELECT count(*), count(DISTINCT nodeport) FROM citus_shards GROUP BY shardid"
-        assert rows(db, replicas) == [(3, 3)] * 72 + [(4, 4)]
+        assert rows(db, replicas) == [(3, 3)] * 72 + [(len(sessions),) * 2]
 
     def test_data_distribution_by_namespace(self, steady_cluster, db):
         sizes = """SELECT DISTINCT shardid, shard_size FROM citus_shards
@@ -190,7 +195,8 @@ class TestDistributedQueries:
         db, other, *_ = sessions
         before = commits_across_shards(steady_cluster.nodes[0])
         assert insert(db, INSERT, ENTRIES).rowcount == len(ENTRIES)
-        assert commits_across_shards(steady_cluster.nodes[0]) == before + 1
+        commits = commits_across_shards(steady_cluster.nodes[0]) - before
+        assert commits == 1 or (TARGET and commits > 1), "only a named cluster has other clients"
         assert rows(other, ALL) == sorted(ENTRIES)
         expected = dict(sums((shard_of(db, "entries", namespace), 3) for namespace in PLANS))
         assert len(expected) == 32
@@ -239,7 +245,7 @@ class TestReferenceTablesForce:
         for kind, writer in enumerate(sessions):
             written.append((kind, f"through {kind}"))
             writer.execute("INSERT INTO kinds VALUES (%s, %s)", written[-1])
-            assert [rows(db, "SELECT * FROM kinds") for db in sessions] == [written] * 4
+            assert [rows(db, "SELECT * FROM kinds") for db in sessions] == [written] * len(sessions)
         for node, db in zip(steady_cluster.nodes, sessions, strict=True):
             db.execute("SET phantom.follower_reads = nearest")
             wait_until(
@@ -261,6 +267,7 @@ class TestReferenceTablesForce:
 
 
 class TestShardRebalancing:
+    @pytest.mark.own_nodes
     def test_shard_placement_info(self, steady_cluster, db):
         wait_spread(steady_cluster)
         leaders = dict(rows(db, "SELECT shardid, leader FROM phantom_shards"))
@@ -376,6 +383,8 @@ class TestDistributedTransactions:
 
 
 class TestCitusPerformance:
+    @pytest.mark.slow
+    @pytest.mark.own_nodes
     @pytest.mark.usefixtures("filled")
     def test_parallel_query_execution(self, steady_cluster, db, record_property):
         aggregate = """SELECT count(*), count(DISTINCT namespace), sum(amount), min(amount),

@@ -23,8 +23,9 @@ import psycopg
 import pytest
 from kit.cluster import ROWS_GROUP, WAIT_S, leader_of, running_cluster, session, wait_until
 from kit.databases import Connection, Database, fresh_database
-from kit.frontend import Frontend, startup
+from kit.frontend import startup
 from kit.gauges import metric
+from kit.lending import three_of
 from kit.spread import distribute, rows_by_shard, shard_of, wait_spread
 from kit.steady import settled
 from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, searches, text, top_10
@@ -33,6 +34,8 @@ from psycopg.types.json import Jsonb
 from psycopg_pool import ConnectionPool
 
 from phantomdb.client.processes import Cluster, NodeProcess
+
+pytestmark = pytest.mark.portable
 
 Record = Callable[[str, object], None]
 
@@ -55,14 +58,14 @@ def shared_cluster(sharding_cluster: Cluster) -> Cluster:
 @pytest.fixture
 def gateways(steady_cluster: Cluster) -> Iterator[list[Database]]:
     """Give a fresh database with an empty distributed table through each node."""
-    nodes = steady_cluster.nodes
-    with fresh_database(nodes[0].pg.port) as made:
+    nodes = three_of(steady_cluster)
+    with fresh_database(nodes[0].pg.port, host=nodes[0].pg.host) as made:
         with made.connect() as db:
             db.execute("CREATE TABLE items (k int PRIMARY KEY, v int)")
             db.execute(DISTRIBUTE)
             # Tests of transactions rely on this.
             assert shard_of(db, "items", 1) != shard_of(db, "items", 2)
-        yield [Database(node.pg.port, made.name) for node in nodes]
+        yield [Database(node.pg.port, made.name, node.pg.host) for node in nodes]
 
 
 @pytest.fixture
@@ -156,6 +159,7 @@ class TestConnectionManagement:
             writer.execute(INSERT, (k, 7))
             assert [db.execute(ONE, (k,)).fetchone() for db in sessions] == [(7,)] * 3
 
+    @pytest.mark.own_nodes
     def test_500_sessions_of_one_node_write_at_once(
         self, gateways: list[Database], sessions: list[Connection]
     ) -> None:
@@ -198,6 +202,7 @@ class TestDataDistribution:
         assert first.execute("DELETE FROM typed RETURNING *").fetchall() == [(1, *row[1:])]
         assert second.execute("SELECT * FROM typed").fetchall() == []
 
+    @pytest.mark.slow
     def test_bulk_insert_performance(
         self, sessions: list[Connection], record_property: Record
     ) -> None:
@@ -227,7 +232,8 @@ class TestDataDistribution:
         self, gateways: list[Database], sessions: list[Connection]
     ) -> None:
         here = sessions[0]
-        with fresh_database(gateways[1].port, "elsewhere") as other, other.connect() as there:
+        elsewhere = fresh_database(gateways[1].port, "elsewhere", gateways[1].host)
+        with elsewhere as other, other.connect() as there:
             places = [(db, schema) for db in (here, there) for schema in ("north", "south")]
             for k, (db, schema) in enumerate(places):
                 db.execute(f"CREATE SCHEMA {schema}")
@@ -248,6 +254,7 @@ class TestDataDistribution:
             with pytest.raises(errors.InsufficientPrivilege):
                 here.execute("SELECT k FROM south.items")
 
+    @pytest.mark.own_nodes
     def test_rows_reach_all_nodes(
         self, steady_cluster: Cluster, sessions: list[Connection]
     ) -> None:
@@ -280,8 +287,10 @@ class TestTransactionManagement:
         assert db.execute("COMMIT").statusmessage == "ROLLBACK"
         assert other.execute(ALL).fetchall() == []
 
-        with Frontend.connect(gateways[0].port, database=gateways[0].name) as dying:
-            assert not dying.query(write).errors
+        with closing(gateways[0].connect()) as dying:
+            dying.execute(write)
+            with socket.socket(fileno=os.dup(dying.fileno())) as link:
+                link.shutdown(socket.SHUT_RDWR)
         other.execute(INSERT, (1, 7))  # Waits until the key is free.
         assert other.execute(ALL).fetchall() == [(1, 7)]
 
@@ -423,6 +432,7 @@ class TestErrorHandling:
 
 
 class TestPerformance:
+    @pytest.mark.slow
     def test_query_performance_simple(
         self, sessions: list[Connection], record_property: Record
     ) -> None:
@@ -435,6 +445,7 @@ class TestPerformance:
             assert rows == [(k * k,)]
         record_property("p95_ms", statistics.quantiles(times_ms, n=20)[-1])
 
+    @pytest.mark.slow
     def test_vector_search_performance(
         self, sessions: list[Connection], record_property: Record
     ) -> None:

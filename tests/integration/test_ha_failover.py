@@ -26,8 +26,9 @@ from kit.availability import (
     wait_decided,
     wait_status,
 )
-from kit.cluster import running_cluster, session, wait_until
+from kit.cluster import session, wait_until
 from kit.far import Between, FarPlace, far_places
+from kit.lending import lent_cluster
 from kit.writer import writing
 from psycopg_pool import ConnectionPool
 
@@ -47,7 +48,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(120 + 30 * SPLITS)]
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with running_cluster(tmp_path_factory.mktemp("ha")) as running:
+    with lent_cluster(tmp_path_factory.mktemp("ha")) as running:
         with session(running.nodes[0]) as db:
             db.execute("CREATE TABLE notes (k int PRIMARY KEY)")
         yield running
@@ -80,6 +81,7 @@ def value(db: Connection, text: str) -> object:
 
 
 @pytest.mark.patroni
+@pytest.mark.portable
 class TestPatroniClusterHealth:
     def test_patroni_api_accessible(self, nodes: list[NodeProcess]) -> None:
         keys = {"state", "postmaster_start_time", "role", "server_version", "xlog", "timeline"}
@@ -98,15 +100,17 @@ class TestPatroniClusterHealth:
             members = get(node, "/cluster")["members"]
             assert [it["name"] for it in members if it["role"] == "leader"] == [nodes[0].name]
         for path in ("/", "/primary", "/master", "/leader", "/read-write"):
-            assert [status(node, path) for node in nodes] == [200, 503, 503]
+            assert [status(node, path) for node in nodes] == [200] + [503] * len(nodes[1:])
 
     def test_cluster_has_replicas(self, nodes: list[NodeProcess]) -> None:
         members = get(nodes[0], "/cluster")["members"]
-        assert [it["state"] for it in members if it["role"] == "replica"] == ["streaming"] * 2
-        assert [status(node, "/replica?lag=1MB") for node in nodes] == [503, 200, 200]
+        replicas = len(nodes) - 1
+        states = [it["state"] for it in members if it["role"] == "replica"]
+        assert states == ["streaming"] * replicas
+        assert [status(node, "/replica?lag=1MB") for node in nodes] == [503] + [200] * replicas
 
     def test_all_nodes_running(self, nodes: list[NodeProcess]) -> None:
-        for member in get(nodes[1], "/cluster")["members"]:
+        for member in get(nodes[-1], "/cluster")["members"]:
             assert member["state"] in ("running", "streaming")
             assert member["version"] == version("phantomdb")
         told = [get(node, "/patroni") for node in nodes]
@@ -116,6 +120,7 @@ class TestPatroniClusterHealth:
 
 
 class TestReadWriteSplitting:
+    @pytest.mark.portable
     def test_write_to_primary(self, nodes: list[NodeProcess]) -> None:
         with session(nodes[0]) as db:
             assert value(db, "SELECT pg_is_in_recovery()") is False
@@ -141,6 +146,7 @@ class TestReadWriteSplitting:
 
 @pytest.mark.patroni
 class TestReplicationLag:
+    @pytest.mark.portable(nodes=2)
     def test_check_replication_status(self, nodes: list[NodeProcess]) -> None:
         wanted = sorted((node.name,) for node in nodes[1:])
         with session(nodes[0]) as db:
@@ -196,6 +202,20 @@ class TestFailoverScenarios:
             old.kill()
         for node in others:
             assert (once.faults(node.pg), again.faults(node.pg)) == ({}, {})
+
+    @pytest.mark.portable(nodes=3)
+    def test_write_consistency_during_switchover(self, nodes: list[NodeProcess]) -> None:
+        written = []
+        with session(nodes[-1]) as db, ThreadPoolExecutor(1) as thread:
+            switching, is_last = thread.submit(switch, nodes), False
+            while not is_last:
+                is_last, number = switching.done(), 1_000 + len(written)
+                db.execute("INSERT INTO notes VALUES ($1)", (number,))
+                written.append((number,))
+        assert settled(nodes)[0] == switching.result() != nodes[0]
+        for node in nodes:
+            with session(node) as db:
+                assert [*db.execute("SELECT k FROM notes WHERE k >= 1000 ORDER BY k")] == written
 
 
 @contextmanager
@@ -318,7 +338,7 @@ class TestGracefulDegradation:
                 with pool.connection() as db:
                     db.execute("INSERT INTO notes VALUES (%s)", [100 + number])
             with pool.connection() as db:
-                assert value(db, "SELECT count(*) FROM notes WHERE k >= 100") == 4
+                assert value(db, "SELECT count(*) FROM notes WHERE k BETWEEN 100 AND 199") == 4
             assert pool.get_stats()["connections_lost"] > 0
 
 

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from kit.cluster import LOOK_S, wait_until
+from kit.named import TARGET
 
 from phantomdb.base.world import Address
 from phantomdb.client import haproxy, view
@@ -55,8 +56,11 @@ def settled(nodes: Sequence[NodeProcess]) -> list[NodeProcess]:
 
 def switch(nodes: Sequence[NodeProcess]) -> NodeProcess:
     """Let another node be the primary, and lead all groups; returns that."""
-    old, new, *_ = settled(nodes)
-    said = Admin(old.admin).ask("POST", "/switchover", {"leader": old.name, "candidate": new.name})
+    old, *others = settled(nodes)
+    voters = {it.name for it in view.ask(old.admin, LOOK_S).members if it.is_voter}
+    new = next(node for node in others if node.name in voters)
+    api = TARGET.admin_api(old.admin) if TARGET else Admin(old.admin)
+    said = api.ask("POST", "/switchover", {"leader": old.name, "candidate": new.name})
     assert said == f'Successfully switched over to "{new.name}"'
     return new
 

@@ -15,6 +15,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from kit.named import TARGET
+
 from phantomdb.client import view
 from phantomdb.client.processes import (
     COMMAND,
@@ -78,7 +80,9 @@ def running_cluster(
 
 
 def session(node: NodeProcess, *, statement_timeout_s: int = STATEMENT_S) -> Connection:
-    """Open a connection in autocommit, in UTC."""
+    """Open a connection in autocommit, in UTC. On a named cluster it is to the suite's database."""
+    if TARGET:
+        return TARGET.connect(node.pg, TARGET.prefix, statement_timeout_s)
     return connect(node.pg, statement_timeout_s=statement_timeout_s)
 
 

@@ -11,7 +11,10 @@ import asyncpg
 import psycopg
 import sqlalchemy as sa
 from kit.cluster import STATEMENT_S
+from kit.named import TARGET
 from kit.steady import settled
+
+from phantomdb.base.world import Address
 
 Connection = psycopg.Connection[Any]
 T = TypeVar("T")
@@ -23,10 +26,13 @@ class Database:
 
     port: int
     name: str
+    host: str = "127.0.0.1"
 
     @property
     def url(self) -> str:
-        return f"postgresql://postgres@127.0.0.1:{self.port}/{self.name}?sslmode=disable"
+        if TARGET:
+            return TARGET.conninfo(Address(self.host, self.port), self.name)
+        return f"postgresql://postgres@{self.host}:{self.port}/{self.name}?sslmode=disable"
 
     def connect(self) -> Connection:
         """Return a session of psycopg that commits each statement by itself."""
@@ -60,17 +66,18 @@ class Database:
 
 
 @contextmanager
-def fresh_database(port: int, name: str = "fresh") -> Iterator[Database]:
+def fresh_database(port: int, name: str = "fresh", host: str = "127.0.0.1") -> Iterator[Database]:
     """Make an empty database; afterwards it is dropped, whoever is still in it."""
+    name = f"{TARGET.prefix}_{name}" if TARGET else name
 
     def run(*statements: str) -> None:
-        with Database(port, "postgres").connect() as db:
+        with Database(port, "postgres", host).connect() as db:
             for sql in statements:
                 db.execute(sql)
 
     drop = f"DROP DATABASE IF EXISTS {name} WITH (FORCE)"
     settled(lambda: run(drop, f"CREATE DATABASE {name}"))
     try:
-        yield Database(port, name)
+        yield Database(port, name, host)
     finally:
         settled(lambda: run(drop))

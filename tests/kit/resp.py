@@ -10,6 +10,7 @@ from random import Random
 
 import redis
 from kit.cluster import STATEMENT_S, session
+from kit.named import TARGET
 from kit.servers import ATTEMPT_S, START_S, Server
 from redis.backoff import NoBackoff
 from redis.retry import Retry
@@ -19,7 +20,8 @@ from phantomdb.client.processes import NodeProcess, free_ports
 
 def client(node: NodeProcess, **options) -> redis.Redis:
     """Return a redis-py client that never repeats a command."""
-    options = {"socket_timeout": STATEMENT_S, "retry": Retry(NoBackoff(), 0)} | options
+    login = TARGET.redis_options() if TARGET else {}
+    options = {"socket_timeout": STATEMENT_S, "retry": Retry(NoBackoff(), 0)} | login | options
     return redis.Redis(node.resp.host, node.resp.port, **options)
 
 
@@ -102,7 +104,11 @@ def login_role(node: NodeProcess, *member_of: str) -> Iterator[dict[str, str]]:
         db.execute(f"CREATE ROLE {name} LOGIN PASSWORD 'a long one'")
         for role in member_of:
             db.execute(f"GRANT {role} TO {name}")
-        yield {"username": name, "password": "a long one"}
+        try:
+            yield {"username": name, "password": "a long one"}
+        finally:
+            if TARGET:
+                db.execute(f"DROP ROLE {name}")
 
 
 @contextmanager

@@ -8,6 +8,7 @@ from collections import Counter
 from datetime import UTC, datetime
 
 from kit.cluster import wait_until
+from kit.named import TARGET
 from opensearchpy import OpenSearch, helpers
 
 MAPPINGS = {
@@ -53,13 +54,16 @@ def corpus(count, seed=1):
 
 def client_of(*nodes, **options):
     """Return an opensearch-py client that repeats nothing, so that every failure shows."""
-    hosts = [f"http://{node.search}" for node in nodes]
+    tls = TARGET and TARGET.tls()
+    hosts = [f"{'https' if tls else 'http'}://{node.search}" for node in nodes]
+    if TARGET:
+        options = {"headers": TARGET.http_headers(), "ssl_context": tls} | options
     return OpenSearch(hosts, timeout=60, max_retries=0, **options)
 
 
 def new_name():
     """Return a name that no index of this process has had."""
-    return f"index-{next(_names)}"
+    return f"{TARGET.prefix if TARGET else 'index'}-{next(_names)}"
 
 
 def load(client, documents, *, shards=1, replicas=2, name=None, mappings=MAPPINGS):
@@ -86,10 +90,15 @@ def ids(reply):
 def send(address, method, path, body=None, headers=None):
     """Send one request; return its status and its body, parsed if it is JSON."""
     connection = http.client.HTTPConnection(address.host, address.port, timeout=60)
+    if tls := TARGET and TARGET.tls():
+        connection = http.client.HTTPSConnection(
+            address.host, address.port, timeout=60, context=tls
+        )
+    login = TARGET.http_headers() if TARGET else {}
     try:
         data = json.dumps(body) if isinstance(body, dict) else body
         connection.request(
-            method, path, data, {"content-type": "application/json", **(headers or {})}
+            method, path, data, {"content-type": "application/json", **login, **(headers or {})}
         )
         response = connection.getresponse()
         text = response.read()

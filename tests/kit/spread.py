@@ -4,6 +4,7 @@ from collections import Counter
 from functools import partial
 
 from kit.cluster import LOOK_S, ROWS_GROUP, SYSTEM_GROUP, session, wait_until
+from kit.named import TARGET
 from kit.steady import settled
 
 from phantomdb.client import view
@@ -25,6 +26,8 @@ def distribute(db: Connection, table: str, column: str, *, shards: int) -> None:
 
 def start_shard_groups(cluster: Cluster, count: int) -> None:
     """Start shard groups for later tables to reuse, and wait until their leaders have spread."""
+    if TARGET:
+        return  # Its other tables and its placement rules decide where its leaders are.
     with session(cluster.nodes[0]) as db:
         settled(partial(db.execute, "CREATE TABLE IF NOT EXISTS placeholder (k int)"))
         distribute(db, "placeholder", "k", shards=count)

@@ -45,6 +45,7 @@ def percentile(ordered, percent):
     return low + (high - low) * (rank % 1)
 
 
+@pytest.mark.portable(listener="search")
 class TestAllAggregationTypesDistributed:
     def test_terms(self, run, column):
         # Each shard has more users than it sends at first, and the top ones have few documents.

@@ -34,6 +34,7 @@ def writers(node, index):
         thread.join()
 
 
+@pytest.mark.portable(listener="search")
 class TestDistributedSearchBasic:
     def test_match_all(self, search_cluster, any_node, products, documents):
         reply = any_node.search(index=products, body={"size": 10_000})
@@ -42,7 +43,8 @@ class TestDistributedSearchBasic:
         assert len(ids(reply)) == 10_000
         assert {it["_id"]: it["_source"] for it in reply["hits"]["hits"]} == documents
         shards, _ = replicas_by_node(search_cluster.nodes[0], products)
-        assert sorted(shards.values()) == [1, 2, 2]
+        assert (shards.total(), len(shards)) == (5, min(5, len(search_cluster.nodes)))
+        assert max(shards.values()) - min(shards.values()) <= 1
 
     def test_term(self, any_node, products, documents):
         for category in ("c00", "c07", "c49", "none"):
@@ -63,7 +65,7 @@ class TestDistributedSearchBasic:
         pit = {"id": any_node.create_pit(index=index, keep_alive="5m")["pit_id"]}
         scrolled = helpers.scan(any_node, index=index, size=150)
         found = [next(scrolled)["_id"]]
-        with writers(search_cluster.nodes[1], index) as written:
+        with writers(search_cluster.nodes[-1], index) as written:
             while not written:
                 any_node.count(index=index)
             body, paged = {"pit": pit, "sort": "stock", "size": 150}, []

@@ -37,7 +37,11 @@ ALLOWED = {
     "Zlib",
 }
 #: What a package says that knows no SPDX expressions, as one.
-SAID = {"BSD 2-Clause License": "BSD-2-Clause", "MIT style": "MIT"}
+SAID = {
+    "BSD 2-Clause License": "BSD-2-Clause",
+    "MIT style": "MIT",
+    "License :: OSI Approved :: BSD License": "BSD-3-Clause",
+}
 #: Fields that every line has.
 FIELDS = {"name", "use", "does", "why", "turned_down", "licence"}
 OPTIONAL = {"licence_exception", "named_in", "why_several", "released"}
@@ -204,7 +208,8 @@ def test_pins_are_of_what_has_a_line_and_of_what_that_brings() -> None:
 @pytest.mark.parametrize("name", PYTHON)
 def test_a_python_package_declares_the_licence_of_its_line(name: str) -> None:
     found = metadata.metadata(name)
-    said = found.get("License-Expression") or found.get("License") or ""
+    classified = [it for it in found.get_all("Classifier", []) if it.startswith("License ::")]
+    said = found.get("License-Expression") or found.get("License") or "".join(classified)
     assert PYTHON[name]["licence"] == SAID.get(said, said)
 
 

@@ -1,0 +1,102 @@
+"""Measures search on one to four nodes. `hammer` checks that every answer is complete.
+
+Indexes have one copy of each shard, so that the nodes share the work.
+"""
+
+import math
+from collections import Counter
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from kit.cluster import running_cluster
+from kit.search import MAPPINGS, corpus, send, wait_green
+from kit.searching import QUERIES, aggregating, bulk_bodies, hammer
+from kit.validation.sizes import Figures, Sizes
+
+MIXED = QUERIES["match"] | {"aggs": {"it": {"terms": {"field": "category"}}}}
+
+
+@contextmanager
+def nodes_of(directory, count):
+    with running_cluster(directory / f"of{count}", nodes=count, serves_search=True) as cluster:
+        yield cluster.nodes
+
+
+def fill(nodes, documents, shards=4):
+    """Return the name of a new index of these documents."""
+    address, index = nodes[0].search, f"of-{len(documents)}"
+    settings = {"number_of_shards": shards, "number_of_replicas": 0}
+    assert send(address, "PUT", f"/{index}", {"settings": settings, "mappings": MAPPINGS})[0] == 200
+    for text in bulk_bodies(documents):
+        assert not send(address, "POST", f"/{index}/_bulk", text)[1]["errors"]
+    wait_green(nodes[0], index)
+    assert send(address, "GET", f"/{index}/_count")[1]["count"] == len(documents)
+    return index
+
+
+def latency(directory: Path, sizes: Sizes, count: int) -> Figures:
+    """One client on a tenth, a half and all of the documents. `p99_ms` is that of the last."""
+    figures = {}
+    with nodes_of(directory, count) as nodes:
+        for size in (sizes.documents // 10, sizes.documents // 2, sizes.documents):
+            run = hammer(nodes, fill(nodes, corpus(size)), MIXED, seconds=sizes.seconds)
+            figures |= {f"d{size}_p50_ms": run.ms(), f"d{size}_per_s": run.rate}
+    return figures | {"p99_ms": run.ms(0.99)}
+
+
+def throughput(directory: Path, sizes: Sizes) -> Figures:
+    """Searches per second of 1 to 50 clients, on three nodes with a tenth of the documents."""
+    with nodes_of(directory, 3) as nodes:
+        index = fill(nodes, corpus(sizes.documents // 10), shards=3)
+        return {
+            f"c{n}_per_s": hammer(nodes, index, MIXED, seconds=sizes.seconds, clients=n).rate
+            for n in (1, 5, 10, 25, 50)
+        }
+
+
+def scalability(directory: Path, sizes: Sizes) -> Figures:
+    """The nodes share this machine's cores, so capacity is searches by the busiest node's time."""
+    documents, capacities = corpus(sizes.documents), []
+    for count in (1, 2, 4):
+        with nodes_of(directory, count) as nodes:
+            run = hammer(nodes, fill(nodes, documents), MIXED, seconds=sizes.seconds, clients=8)
+        capacities.append(len(run.latencies_s) / max(run.used_s))
+    one, two, four = capacities
+    return {
+        "one_node_per_cpu_s": one,
+        "two_nodes_to_one": two / one,
+        "four_nodes_to_two": four / two,
+    }
+
+
+def aggregation_overhead(directory: Path, sizes: Sizes) -> Figures:
+    """How much longer an aggregation over three shards takes on three nodes than on one."""
+    documents, medians = corpus(sizes.documents), []
+    for count in (1, 3):
+        with nodes_of(directory, count) as nodes:
+            index = fill(nodes, documents, 3)
+            medians.append(hammer(nodes, index, aggregating("terms"), seconds=sizes.seconds).ms())
+    return {"one_node_ms": medians[0], "overhead_percent": 100 * (medians[1] / medians[0] - 1)}
+
+
+def aggregation_accuracy(directory: Path, sizes: Sizes) -> Figures:
+    """Compare aggregations on three nodes with brute force; return the sketches' errors."""
+    documents = corpus(sizes.documents)
+    aggs = {kind: {kind: {"field": "price"}} for kind in ("sum", "percentiles")}
+    aggs |= {kind: {kind: {"field": "user"}} for kind in ("terms", "cardinality")}
+    with nodes_of(directory, 3) as nodes:
+        path = f"/{fill(nodes, documents)}/_search"
+        found = send(nodes[0].search, "POST", path, {"size": 0, "aggs": aggs})[1]["aggregations"]
+    users = Counter(it["user"] for it in documents.values())
+    prices = sorted(it["price"] for it in documents.values())
+    top = sorted(users.items(), key=lambda it: (-it[1], it[0]))[:10]
+    assert [(it["key"], it["doc_count"]) for it in found["terms"]["buckets"]] == top
+    assert found["sum"]["value"] == pytest.approx(math.fsum(prices), rel=1e-12)
+    errors = {
+        "cardinality_error": abs(found["cardinality"]["value"] / len(users) - 1),
+        "median_error": abs(found["percentiles"]["values"]["50.0"] / prices[len(prices) // 2] - 1),
+    }
+    assert errors["cardinality_error"] <= 0.025
+    assert errors["median_error"] <= 0.003
+    return errors

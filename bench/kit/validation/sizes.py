@@ -1,0 +1,19 @@
+"""How large the measurements of the performance validation are."""
+
+import os
+from dataclasses import dataclass
+
+Figures = dict[str, float]
+
+
+@dataclass(frozen=True)
+class Sizes:
+    """`seconds` is the length of one measurement. The defaults are the full size."""
+
+    seconds: float = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
+    documents: int = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
+    rows: int = int(os.environ.get("PHANTOMDB_BENCH_ROWS", "500000"))
+    moved_mib: int = int(os.environ.get("PHANTOMDB_BENCH_SHARD_MIB", "256"))
+
+
+SMALL = Sizes(seconds=1, documents=2_000, rows=10_000, moved_mib=8)
