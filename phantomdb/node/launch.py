@@ -26,6 +26,8 @@ from phantomdb.cluster.joining.directory import Joining
 from phantomdb.cluster.joining.discovery import Discovery, lan_names
 from phantomdb.cluster.membership import Member, Membership
 from phantomdb.cluster.reports import REPORT_S
+from phantomdb.console.service import Console
+from phantomdb.console.sources import NodeFacts
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import Event, FirstHeard, HttpRequest
 from phantomdb.node.events import ListenerEvents
@@ -63,6 +65,7 @@ class Launcher:
         self._descriptors = descriptors
         self._slots = Slots.of(descriptors)
         self._stopping = Stopping(settings.limits)
+        self._console = Console()
         self._joining: Joining | None = None
         self._node: Node | None = None
         self._parts: Parts | None = None
@@ -140,6 +143,7 @@ class Launcher:
         )
         greetings = Greetings(reactor, joining.answer)
         admin = AdminApi(reactor, nursery, lambda: self._health, self)
+        admin.console = self._console.answer
         listener_events = ListenerEvents(listeners, greetings, self._stopping, admin)
         reactor.on_event = listener_events.take
         nursery.start_soon(reactor.run)
@@ -162,15 +166,7 @@ class Launcher:
         self._health = parts.health
         self._certificates.check_member(parts.membership.own.name)
         parts.membership.check_not_removed()
-        admin.services = Services(
-            node,
-            parts.configured,
-            parts.switcher,
-            self,
-            world.random,
-            parts.shards.operations,
-            parts.scaling,
-        )
+        self._open_admin(admin, parts, nursery)
         reactor.on_event = parts.events(listener_events, nursery).take
         for listener in listeners.search:
             parts.search.listen(reactor, world.random, _reachable(listener.address, own.pg))
@@ -187,6 +183,20 @@ class Launcher:
         reactor.open_clients()
         self._tell()
         self._say(parts.membership.own, listeners, say_ready)
+
+    def _open_admin(self, admin: AdminApi, parts: Parts, nursery: trio.Nursery) -> None:
+        """Give the admin API and the console the services of the open node."""
+        services = admin.services = Services(
+            parts.node,
+            parts.configured,
+            parts.switcher,
+            self,
+            self._world.random,
+            parts.shards.operations,
+            parts.scaling,
+        )
+        facts = NodeFacts(services, parts.health, parts.search.peers, parts.health.cache_stats)
+        nursery.start_soon(self._console.run, facts)
 
     def _own(self, listeners: Listeners) -> Self:
         """Return this node's name and advertised addresses."""

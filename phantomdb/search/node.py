@@ -37,6 +37,11 @@ class NodeSearch:
         self._service: SearchService | None = None
         self._nursery: trio.Nursery
 
+    @property
+    def peers(self) -> Peers:
+        """The calls to the replicas on all nodes."""
+        return self._peers
+
     def start(self, nursery: trio.Nursery) -> None:
         """Run requests in `nursery` from now on. Call it before any event is passed."""
         self._nursery = nursery

@@ -5,7 +5,7 @@ at a time.
 """
 
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
 
@@ -90,6 +90,8 @@ class AdminApi:
         self._guesses = Guesses()
         #: None until the node's core is open.
         self.services: Services | None = None
+        #: Answers the requests under `/ui`.
+        self.console: Callable[[HttpRequest, Guesses], Awaitable[Response]] | None = None
 
     def asked(self, request: HttpRequest) -> None:
         """Start serving a request."""
@@ -99,24 +101,26 @@ class AdminApi:
         late = UnknownOutcome(
             f"the request did not finish within {PATIENCE_S:g} s", hint="See `phantomdb audit`."
         )
-        response = _refusal(late)
+        response = refusal(late)
         what = f"{request.method} {request.path} from {request.whence}"
         with trio.move_on_after(PATIENCE_S):
             try:
                 response = await self._answer(request)
             except PhantomError as error:
-                response = _refusal(error)
+                response = refusal(error)
                 if isinstance(error, NoLogin | NotAllowed):
                     logger.warning("%s is refused: %s", what, error.message)
             except Exception:
                 # A bug in one route must not end the node.
                 logger.exception("%s failed", what)
                 hint = "The node's log has the cause. An action may have happened."
-                response = replace(_refusal(PhantomError("internal error", hint=hint)), status=500)
+                response = replace(refusal(PhantomError("internal error", hint=hint)), status=500)
         headers = [("content-type", response.content_type), *response.headers]
         self._reactor.respond(request.connection, response.status, headers, response.body)
 
     async def _answer(self, request: HttpRequest) -> Response:
+        if self.console and f"{request.path}/".startswith("/ui/"):
+            return await self.console(request, self._guesses)
         method = "GET" if request.method in ("HEAD", "OPTIONS") else request.method
         if method == "GET" and request.path in patroni.VIEWS:
             return patroni.VIEWS[request.path](self._health(), request)
@@ -143,13 +147,14 @@ class AdminApi:
 def _no_route(method: str, path: str) -> Response:
     allowed = [it for it, of in ROUTES if of == path]
     if method == "GET" and not allowed:
-        paths = ["/primary", "/replica", "/liveness", "/readiness", *patroni.VIEWS]
+        paths = ["/primary", "/replica", "/liveness", "/readiness", *patroni.VIEWS, "/ui"]
         return Response.of({"error": f"no {path} here", "paths": paths}, 404)
     response = Response.of({"error": f"{method} is not allowed"}, 405)
     return replace(response, headers=(("allow", ", ".join(allowed or ["GET"])),))
 
 
-def _refusal(error: PhantomError) -> Response:
+def refusal(error: PhantomError) -> Response:
+    """Return the response for an error."""
     status = next((status for cls, status in _STATUSES if isinstance(error, cls)), 503)
     hint = error.hint or (_WITHOUT_QUORUM if isinstance(error, NoLeader) else "")
     told = {"error": error.message, "hint": hint, "sqlstate": error.sqlstate}

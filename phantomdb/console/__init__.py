@@ -1,0 +1,16 @@
+"""The web console: read-only pages under `/ui` on the admin listener.
+
+```text
+service    routes and authenticates requests, and sets the security headers
+pages      the list of pages, and the facts that each one loads
+sources    reads facts from admin routes, SQL and the node, each under a time limit
+queries    the facts that come from SQL
+surfaces   the facts about search indexes and the cache
+problems   turns facts into problems, each with the commands that mend it
+samples    the last ten minutes of statements, latencies and errors
+charts     the geometry of the charts
+shard_map  the grid of shards by node
+formats    sizes, counts and durations as text
+rendering  Jinja2, with automatic escaping
+```
+"""

@@ -1,0 +1,154 @@
+"""The console's pages over plain HTTP, on one node."""
+
+import base64
+import html
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+from urllib.parse import quote
+
+import pytest
+from kit.cluster import running_cluster, session, wait_until
+from kit.console import MARKUP, PAGES, fetch, lock_wait, operations
+from kit.resp import login_role
+
+from phantomdb.console import pages
+
+
+def text_of(node, page, **headers):
+    """Return a page's words without its tags."""
+    status, body, _ = fetch(node, f"/ui/{page}", **headers)
+    assert status == 200, body
+    return html.unescape(" ".join(re.sub(r"<[^>]*>", " ", body).split()))
+
+
+def commands_of(node, page, **headers):
+    body = fetch(node, f"/ui/{page}", **headers)[1]
+    return [html.unescape(it) for it in re.findall(r'<code class="command">(.*?)</code>', body)]
+
+
+def run(command):
+    """Run a command as if it was pasted into a shell."""
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    variables = os.environ | {"PATH": path, "PGUSER": "postgres"}
+    subprocess.run(command, shell=True, check=True, capture_output=True, env=variables, timeout=60)
+
+
+def basic(login):
+    both = f"{login['username']}:{login['password']}"
+    return {"authorization": f"Basic {base64.b64encode(both.encode()).decode()}"}
+
+
+def test_the_tests_know_every_page():
+    assert tuple(pages.PAGES) == PAGES
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_a_page_is_whole_and_names_only_this_node(furnished, page):
+    status, body, headers = fetch(furnished, f"/ui/{page}")
+    assert status == 200
+    assert "Not available" not in body
+    assert "<img src=x" not in body
+    assert body.count("<script") == 1
+    assert not re.search(r"\b(style|on\w+)=\"", body), "the policy forbids inline code"
+    assert headers["content-security-policy"].startswith("default-src 'none';")
+    assert "unsafe" not in headers["content-security-policy"]
+    assert all(re.match(r"/ui|\?", it) for it in re.findall(r'(?:href|src)="(.*?)"', body))
+
+
+def test_the_pages_show_what_is_in_the_cluster(furnished):
+    assert f"public. <script> distributed by {MARKUP} 2 postgres" in text_of(furnished, "tables")
+    assert "no tables" in text_of(furnished, f"tables?database={quote(MARKUP)}")
+    assert "<script>" in text_of(furnished, "tables?database=absent")
+    assert "<script>" in text_of(furnished, "shards?part=nonsense")
+    search = text_of(furnished, "search")
+    assert "products green 1 1 of 1 1 " in search
+    assert "Hit rate 50 %" in search
+    assert f"The saga order {MARKUP} is stuck" in text_of(furnished, "sagas")
+
+
+def test_the_pages_show_policies_backups_and_links(furnished):
+    with operations(furnished):
+        assert "busy recommend connections" in text_of(furnished, "balancing")
+        backups = text_of(furnished, "backups")
+        assert f"nightly backup {MARKUP} as postgres" in backups
+        assert re.search(
+            r"shop paused 10.0.0.2:5434 <img .*> in postgres [\d.]+ s 1,200 3", backups
+        )
+        assert "The link shop is paused" in text_of(furnished, "")
+
+
+def test_the_charts_follow_the_statements(furnished):
+    def shows_errors():
+        for _ in range(5):
+            with pytest.raises(Exception, match="division by zero"):
+                db.execute("SELECT 1 / 0")
+        furnished.watch(0.4)
+        return re.search(r"Errors per second SQL on n1 [1-9]", text_of(furnished, ""))
+
+    with session(furnished) as db:
+        wait_until(furnished, "the chart has errors", shows_errors)
+    assert re.search(r"Latency SQL on n1 [\d.]+ m?s p99", text_of(furnished, ""))
+
+
+def test_the_console_is_read_only(furnished):
+    for method in ("POST", "PUT", "PATCH", "DELETE"):
+        assert fetch(furnished, "/ui/nodes", method)[0] == 405
+    for path in ("/ui/absent", "/ui/../pages.py", "/ui/static/console.js", "/ui/parts.html"):
+        assert fetch(furnished, path)[0] == 404
+    assert {fetch(furnished, it)[0] for it in ("/ui", "/ui/", "/ui/console.css")} == {200}
+
+
+def test_a_web_site_cannot_read_it_through_a_trusted_browser(furnished):
+    assert fetch(furnished, "/ui", origin="https://site.example")[0] == 403
+    assert fetch(furnished, "/ui", host="site.example:5434")[0] == 403
+    assert {fetch(furnished, "/ui", host=it)[0] for it in ("localhost:80", "[::1]:80")} == {200}
+
+
+def test_a_monitor_sees_no_more_than_sql_would_show_it(furnished):
+    with session(furnished) as db:
+        db.execute("CREATE ROLE phantom_monitor")
+    with login_role(furnished) as guest, login_role(furnished, "phantom_monitor") as monitor:
+        status, body, _ = fetch(furnished, "/ui", **basic(guest))
+        assert (status, "GRANT phantom_monitor" in body) == (403, True)
+        status, _, headers = fetch(furnished, "/ui", **basic(monitor | {"password": "wrong"}))
+        assert (status, headers["www-authenticate"][:5]) == (401, "Basic")
+        for page in PAGES:
+            assert "Not available" not in text_of(furnished, page, **basic(monitor)), page
+        with lock_wait(furnished) as holder:
+            assert f"waiting for {holder}" in text_of(furnished, "statements")
+            assert "SET k = 1" in text_of(furnished, "statements")
+            assert "SET k = 1" not in text_of(furnished, "statements", **basic(monitor))
+        assert "is stuck" not in text_of(furnished, "sagas", **basic(monitor))
+        [grant] = commands_of(furnished, "sagas", **basic(monitor))
+        run(grant)
+        assert "is stuck" in text_of(furnished, "sagas", **basic(monitor))
+
+
+@pytest.mark.slow
+def test_the_command_beside_a_problem_mends_it(furnished):
+    for words in ("ha pause", "rebalance stop"):
+        run(f"phantomdb {words} --address {furnished.admin}")
+        wait_until(furnished, "the page shows it", lambda: commands_of(furnished, ""))
+        run(*commands_of(furnished, ""))
+        wait_until(furnished, "it is mended", lambda: not commands_of(furnished, ""))
+    with lock_wait(furnished):
+        wait_until(furnished, "the wait is long", lambda: commands_of(furnished, "statements"))
+        run(*commands_of(furnished, "statements"))
+        assert not commands_of(furnished, "statements")
+    for command in commands_of(furnished, "sagas"):
+        run(command)
+    assert "is stuck" not in text_of(furnished, "sagas")
+
+
+@pytest.mark.slow
+def test_a_node_that_is_starting_says_so(tmp_path):
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        cluster.nodes[0].stop()
+        waiting = cluster.add(join=str(cluster.nodes[0].peer), wait=False)
+        wait_until(waiting, "it waits", lambda: "waiting for" in waiting.log_tail())
+        status, body, _ = fetch(waiting, "/ui/nodes")
+        assert (status, "This node is starting" in body) == (503, True)
+        waiting.kill()
