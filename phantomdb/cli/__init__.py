@@ -12,6 +12,7 @@ _COMMANDS = {
     for name in ("stop", "ha", "node", "shard", "rebalance", "proxy", "decision", "token", "audit")
 }
 _COMMANDS |= {name: f"backups.{name}" for name in ("backup", "restore", "feed", "hold")}
+_COMMANDS["completion"] = "completion"
 
 
 class _LazyGroup(click.Group):
@@ -57,6 +58,7 @@ phantomdb stop --address H:P        drain and stop a node
 phantomdb decision list             show cluster events and their causes
 phantomdb token create ROLE         create a token for the admin API
 phantomdb audit                     show the audit log of the admin API
+phantomdb completion bash           print a shell's completion script
 """
 
 

@@ -6,6 +6,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.cli.output import TerminalOutput
@@ -75,6 +76,9 @@ def demo(
 ) -> None:
     """Start a local cluster, load real data, query it, break it, and check that nothing is lost.
 
+    Without --nodes, --load, --trouble and --add-node it is the whole tour: shards, the cache,
+    search, vectors, a failover and a new node.
+
     The flights are distributed over 32 shards, and answers are compared with SQLite's on the same
     rows. With kill-leader, a leader gets SIGKILL during transfers across shards, and every sum and
     every acknowledged transfer is checked. With failover, the primary is killed, switched over and
@@ -86,6 +90,11 @@ def demo(
 
     Exit codes: 0 all checks passed, 1 a check failed, 2 usage, 3 refused, 130 interrupted.
     """
+    source_of = click.get_current_context().get_parameter_source
+    if all(
+        source_of(it) is ParameterSource.DEFAULT for it in ("nodes", "load", "trouble", "add_node")
+    ):
+        trouble, add_node = "kill-leader", True
     if trouble not in ("none", {"flights": "kill-leader", "bank": "failover"}.get(load)):
         raise click.UsageError(f"--trouble {trouble} does not go with --load {load}")
     if trouble != "none" and nodes == "1":

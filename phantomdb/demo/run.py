@@ -94,9 +94,9 @@ class Demo:
     def _run_on(self, cluster: Cluster, folder: Path | None) -> None:
         plan, output, checks = self._plan, self._output, self._checks
         output.table(
-            ("node", "pid", "psql", "admin"),
+            ("node", "pid", "psql", "console"),
             [
-                (node.name, str(node.pid), _url(node.pg.port), f"http://{node.admin}/cluster")
+                (node.name, str(node.pid), _url(node.pg.port), f"http://{node.admin}/ui")
                 for node in cluster.nodes
             ],
         )

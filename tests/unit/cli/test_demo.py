@@ -71,3 +71,14 @@ def test_a_directory_that_holds_something_is_left_alone(tmp_path: Path):
     assert result.exit_code == 3
     assert "not empty" in result.stderr
     assert [path.name for path in tmp_path.iterdir()] == ["diary.txt"]
+
+
+@pytest.mark.parametrize(
+    ("words", "is_tour"),
+    [([], True), (["--keep"], True), (["--nodes", "1"], False), (["--load", "flights"], False)],
+)
+def test_without_a_choice_of_scenes_it_is_the_whole_tour(monkeypatch, words, is_tour):
+    plans = []
+    monkeypatch.setattr(run, "Demo", lambda plan, *_: plans.append(plan) or Ended([]))
+    assert CliRunner().invoke(demo, words).exit_code == 0
+    assert (plans[0].has_trouble, plans[0].adds_node) == (is_tour, is_tour)
