@@ -87,3 +87,54 @@ groups:
         annotations:
           summary: "A statement at {{ $labels.instance }} found corrupt data"
           runbook: runbooks.md#data-is-corrupt
+      - alert: PhantomDBCommitsUnresolved
+        # A busy node always has some, but their number keeps changing.
+        expr: phantomdb_prepared_parts > 0 and changes(phantomdb_prepared_parts[5m]) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} holds the locks of a commit across shards that does not end"
+          runbook: runbooks.md#a-shard-has-no-leader
+      - alert: PhantomDBSearchPartial
+        expr: increase(phantomdb_search_partial_results_total[2m]) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} answers searches without some shards"
+          runbook: runbooks.md#a-shard-has-no-leader
+      - alert: PhantomDBCacheFull
+        expr: phantomdb_resp_full == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} refuses Redis writes, because maxmemory is exceeded"
+          runbook: runbooks.md#the-cache-is-full
+      - alert: PhantomDBSqlMemory
+        expr: increase(phantomdb_sql_memory_refused_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Statements at {{ $labels.instance }} keep running out of --sql-memory"
+          runbook: runbooks.md#statements-run-out-of-memory
+      - alert: PhantomDBBusy
+        expr: phantomdb_usage_cpu_ratio > 0.9
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses nearly all of its processors"
+          runbook: nodes.md#add-a-node
+      - alert: PhantomDBScalingPaused
+        expr: max by (job) (phantomdb_scaling_paused_policies) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A scaling policy is paused, because its provider has failed"
+          runbook: scaling.md#failures
+      - alert: PhantomDBChangesUnread
+        # Raise the bound above your interval if you run `backup create` on a schedule.
+        expr: max by (job) (phantomdb_hold_age_seconds) > 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A backup, feed or link is {{ $value | humanizeDuration }} behind"
+          runbook: runbooks.md#a-backup-feed-or-link-is-behind

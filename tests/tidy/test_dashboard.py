@@ -1,0 +1,67 @@
+"""The Grafana dashboard's queries are valid, and alerts fire when they should."""
+
+import json
+import re
+import subprocess
+import sys
+from itertools import combinations
+from pathlib import Path
+
+DOCS = Path(__file__).parents[2] / "docs"
+PROMTOOL = Path(sys.executable).with_name("promtool")
+PANELS = json.loads((DOCS / "operate" / "grafana.json").read_text())["panels"]
+QUERIES = [target["expr"] for panel in PANELS for target in panel.get("targets", [])]
+#: A series with one value a minute, the alert that fires after 20 minutes, and a healthy series.
+ALERTS = [
+    ("phantomdb_prepared_parts", "2+0x20", "PhantomDBCommitsUnresolved", "2+1x20"),
+    ("phantomdb_search_partial_results_total", "0+1x20", "PhantomDBSearchPartial", "7+0x20"),
+    ("phantomdb_resp_full", "1+0x20", "PhantomDBCacheFull", "0+0x19 1"),
+    ("phantomdb_sql_memory_refused_total", "0+1x20", "PhantomDBSqlMemory", "0+0x8 1+0x11"),
+    ("phantomdb_usage_cpu_ratio", "0.95+0x20", "PhantomDBBusy", "0.5+0x20"),
+    ("phantomdb_scaling_paused_policies", "1+0x20", "PhantomDBScalingPaused", "0+0x20"),
+    ("phantomdb_hold_age_seconds", "3000+60x20", "PhantomDBChangesUnread", "15+0x20"),
+]
+
+
+def promtool(command, file, content):
+    file.write_text(json.dumps(content))  # JSON is YAML.
+    done = subprocess.run([PROMTOOL, *command, file], check=False, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_the_queries_are_valid(tmp_path):
+    rules = [
+        {"record": f"query{at}", "expr": query.replace("$__rate_interval", "1m")}
+        for at, query in enumerate(QUERIES)
+    ]
+    promtool(["check", "rules"], tmp_path / "rules", {"groups": [{"name": "a", "rules": rules}]})
+
+
+def test_the_queries_name_metrics_that_exist():
+    reference = (DOCS / "reference" / "metrics.md").read_text()
+    names = {it.removesuffix("_bucket") for it in re.findall(r"phantomdb_\w+", " ".join(QUERIES))}
+    assert len(names) > 20
+    assert not [name for name in names if f"| `{name}` |" not in reference]
+
+
+def test_no_panels_overlap():
+    def cells(box):
+        return {(box["x"] + x, box["y"] + y) for x in range(box["w"]) for y in range(box["h"])}
+
+    assert not any(a & b for a, b in combinations([cells(it["gridPos"]) for it in PANELS], 2))
+
+
+def test_alerts_fire_on_trouble_and_not_otherwise(tmp_path):
+    def case(metric, values, alert, *, fires):
+        firing = f'count(ALERTS{{alertname="{alert}", alertstate="firing"}})'
+        expected = [{"labels": "{}", "value": 1}] * fires
+        return {
+            "interval": "1m",
+            "input_series": [{"series": f'{metric}{{job="phantomdb"}}', "values": values}],
+            "promql_expr_test": [{"expr": firing, "eval_time": "20m", "exp_samples": expected}],
+        }
+
+    tests = [case(metric, bad, alert, fires=True) for metric, bad, alert, _ in ALERTS]
+    tests += [case(metric, good, alert, fires=False) for metric, _, alert, good in ALERTS]
+    content = {"rule_files": [str(DOCS / "operate" / "alerts.yml")], "tests": tests}
+    promtool(["test", "rules"], tmp_path / "tests", content)
