@@ -23,27 +23,22 @@ from phantomdb.serve.admin.dispatch import ROUTES
 PASSWORD = "a wörd: of theirs"
 #: Each has one power more than the one before.
 ROLES = ("guest", "monitor", "operator", "admin")
-#: Who is the first that may.
+#: The routes that need a login, by the least role that may use them.
 PATHS = {
-    "monitor": ["GET /config", "GET /v1/decisions"],
-    "operator": [
-        "PATCH /config",
-        "POST /switchover",
-        "DELETE /switchover",
-        "POST /failover",
-        "POST /restart",
-        "DELETE /restart",
-        "POST /reload",
-        "POST /sigterm",
-    ],
-    "admin": [
-        "PUT /config",
-        "POST /reinitialize",
-        "GET /v1/audit",
-        "GET /v1/tokens",
-        "POST /v1/tokens",
-        "DELETE /v1/tokens",
-    ],
+    role: [" ".join(it) for it, (power, _) in ROUTES.items() if power.role == f"phantom_{role}"]
+    for role in ROLES[1:]
+}
+#: The reads that reveal secrets or rows, and the actions that destroy something or grant access.
+FOR_ADMINS = {
+    "PUT /config",
+    "POST /reinitialize",
+    "POST /v1/nodes/remove",
+    "GET /v1/audit",
+    "GET /v1/tokens",
+    "POST /v1/tokens",
+    "DELETE /v1/tokens",
+    "POST /v1/changes",
+    "POST /v1/backup/page",
 }
 COMMANDS = {
     "monitor": ["decision list", "decision explain"],
@@ -116,10 +111,13 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
         assert secret not in kept
 
 
+def test_a_monitor_only_reads_and_an_operator_gains_no_access() -> None:
+    assert [route for route, (power, _) in ROUTES.items() if not power] == [("GET", "/history")]
+    assert all(path.startswith("GET ") for path in PATHS["monitor"])
+    assert set(PATHS["admin"]) >= FOR_ADMINS
+
+
 def test_each_path_is_refused_to_all_but_its_roles(guarded: Guarded) -> None:
-    assert {it for paths in PATHS.values() for it in paths} | {"GET /history"} == {
-        " ".join(route) for route in ROUTES
-    }
     stranger, before = guarded.stranger, guarded.audit()
     nobodies = [
         stranger,
