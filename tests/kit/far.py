@@ -162,3 +162,28 @@ def far_places(
         stack.callback(carrying.join)
         stack.callback(switch.stop)
         yield places
+
+
+@contextmanager
+def near_places(count: int) -> Iterator[list[FarPlace]]:
+    """Make places that the kernel connects: no delay or loss, and no work for this process."""
+    mark = os.getpid() % 10_000
+    network, hub = f"10.{128 + mark % 64}.{mark // 64}", f"near{mark}"
+    with ExitStack() as stack:
+        _ip("netns", "add", hub)
+        stack.callback(_ip, "netns", "del", hub)
+        _ip("-n", hub, "link", "add", "bridge0", "up", "type", "bridge")
+        places = [FarPlace(f"{hub}n{n}", f"{network}.{n}") for n in range(1, count + 1)]
+        for place in (FarPlace(hub, f"{network}.100"), *places):
+            # The first device stays in this process's network.
+            there = ("-n", place.name) if place in places else ()
+            if there:
+                _ip("netns", "add", place.name)
+                stack.callback(_ip, "netns", "del", place.name)
+                _ip(*there, "link", "set", "lo", "up")
+            pair = ("type", "veth", "peer", "name", place.name, "netns", hub)
+            _ip(*there, "link", "add", place.name, *pair)
+            _ip(*there, "addr", "add", f"{place.host}/24", "dev", place.name)
+            _ip(*there, "link", "set", place.name, "up")
+            _ip("-n", hub, "link", "set", place.name, "master", "bridge0", "up")
+        yield places

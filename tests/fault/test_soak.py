@@ -1,0 +1,101 @@
+"""SQL, cache, search and saga load together, under drawn kills, pauses, cuts and joins.
+
+Each round runs all loads across one fault, and then audits all data. `PHANTOM_SOAK_S` is the least
+length, and `PHANTOM_SEED` draws the faults. `ci/soak MINUTES` sets both.
+"""
+
+import os
+import random
+import time
+from collections.abc import Iterator
+
+import pytest
+from kit.applications import SagaWorker, dsn_of
+from kit.bank import Books, Tellers, audit, open_bank
+from kit.cluster import running_cluster, session
+from kit.resp import client
+from kit.search import send
+from kit.soak import orders
+from kit.soak.faults import faulty_cluster
+from kit.soak.growth import SAMPLES_MIN, Growth
+from kit.soak.loads import CacheLoad, SagaLoad, SearchLoad, running_loads
+
+SECONDS = float(os.environ.get("PHANTOM_SOAK_S", "60"))
+SEED = int(os.environ.get("PHANTOM_SEED", "1"))
+FAULTS = ("kill", "pause", "cut", "cut_one_link", "join", "kill_worker")
+
+
+def drawn_faults(draw: random.Random) -> Iterator[str]:
+    """Yield all faults in a drawn order, again and again."""
+    while True:
+        yield from draw.sample(FAULTS, len(FAULTS))
+
+
+def run_round(cluster, worker, fault, books, loads, draw) -> None:
+    nodes = cluster.nodes
+    with Tellers(cluster, books), running_loads(loads, nodes, draw):
+        books.wait_for(3, through=nodes)
+        if fault == "kill_worker":
+            worker.kill()
+            worker.start()
+            worker.wait_ready()
+        else:
+            with getattr(cluster, fault)(draw) as victims:
+                time.sleep(draw.uniform(0.5, 6))
+                if others := [it for it in nodes if it in cluster.nodes and it not in victims]:
+                    books.wait_for(3, through=others)
+        books.wait_for(3, through=[it for it in nodes if it in cluster.nodes])
+    cluster.settle()
+    audit(cluster.nodes, books)
+    for load in loads:
+        load.audit(cluster.nodes)
+
+
+@pytest.mark.timeout(SECONDS + 1_200)
+def test_no_answer_is_wrong_and_nothing_leaks(tmp_path, record_property):
+    draw, books, growth = random.Random(SEED), Books(), Growth()
+    print(f"\nSeed {SEED}; the nodes' logs are in {tmp_path}")  # noqa: T201
+    with faulty_cluster(tmp_path) as cluster:
+        first = cluster.nodes[0]
+        open_bank(cluster)
+        loads = [CacheLoad(), SearchLoad(first), SagaLoad(first)]
+        dsn = ",".join(f"{place.host}:{first.pg.port}" for place in cluster.places)
+        options = ("--lease", "3", "--concurrency", "4")
+        with SagaWorker(orders.__file__, dsn, tmp_path / "worker.log", *options) as worker:
+            worker.wait_ready()
+            began = time.monotonic()
+            for rounds, fault in enumerate(drawn_faults(draw), start=1):
+                run_round(cluster, worker, fault, books, loads, draw)
+                (memory_mib, descriptors), *_ = map(growth.take, cluster.nodes)
+                done = {"transfers": books} | {load.name: load for load in loads}
+                counts = ", ".join(f"{len(it.acknowledged)} {name}" for name, it in done.items())
+                elapsed_s = time.monotonic() - began
+                used = f"{first.name} has {memory_mib:.0f} MiB, {descriptors} descriptors"
+                print(f"{elapsed_s:5.0f} s  {fault:12}  {counts}; {used}")  # noqa: T201
+                if elapsed_s > SECONDS and rounds >= max(len(FAULTS), SAMPLES_MIN):
+                    break
+        assert not growth.leaks()
+    for log in tmp_path.glob("n*.log"):
+        assert "Traceback" not in log.read_text(), f"{log} has an exception"
+    record_property("rounds", rounds)
+    for name, it in done.items():
+        record_property(name, len(it.acknowledged))
+
+
+def test_the_audits_notice_a_lost_write_and_a_doubled_one(tmp_path):
+    with running_cluster(tmp_path, nodes=1, serves_resp=True, serves_search=True) as cluster:
+        [node] = cluster.nodes
+        loads = [CacheLoad(), SearchLoad(node), SagaLoad(node)]
+        with (
+            SagaWorker(orders.__file__, dsn_of([node]), tmp_path / "worker.log"),
+            session(node) as db,
+            client(node) as cache,
+        ):
+            with running_loads(loads, [node, node], random.Random(SEED)):
+                pass
+            cache.incr("soak:left")
+            send(node.search, "DELETE", "/soak/_doc/1")
+            db.execute("INSERT INTO effects VALUES (1, 'shipped')")
+            for load, found in zip(loads, ("ran twice", "lost documents", "saga 1"), strict=True):
+                with pytest.raises(AssertionError, match=found):
+                    load.audit([node])

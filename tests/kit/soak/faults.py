@@ -1,0 +1,123 @@
+"""A cluster whose nodes have networks of their own, and the faults of the soak test.
+
+Each fault is a context manager that leaves a majority of every group, and heals on exit. The first
+node is never ended, so that one process lives long enough to show a leak.
+"""
+
+import random
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from itertools import count
+from pathlib import Path
+
+from kit.cluster import WAIT_S, wait_ready
+from kit.far import FarPlace, near_places
+from kit.members import wait_members, wait_voters
+from kit.rebalancing import wait_moved
+
+from phantomdb.base.world import Address
+from phantomdb.client.admin import Admin
+from phantomdb.client.processes import COMMAND, NodeProcess
+from phantomdb.node.world import RealWorld
+
+#: Small, so that caches are full early and later growth stands out.
+_MEMORY_BYTES = 32 << 20
+_PEER_PORT = 7400
+
+
+class FaultyCluster:
+    """Three nodes, or four after a join."""
+
+    def __init__(self, directory: Path, places: Sequence[FarPlace], stack: ExitStack) -> None:
+        self._directory, self._stack, self._numbers = directory, stack, count(1)
+        self.places = places
+        self._place_of: dict[NodeProcess, FarPlace] = {}
+        founders = [Address(it.host, _PEER_PORT) for it in places[:3]]
+        for node in [self._start(founders) for _ in founders]:
+            node.wait_ready()
+
+    @property
+    def nodes(self) -> list[NodeProcess]:
+        return list(self._place_of)
+
+    def _start(self, join: Sequence[Address]) -> NodeProcess:
+        place = next(it for it in self.places if it not in self._place_of.values())
+        name = f"n{next(self._numbers)}"
+        ports = {"pg": 5432, "peer": _PEER_PORT, "admin": 8008, "resp": 6379, "search": 9200}
+        node = NodeProcess(
+            name,
+            self._directory / name,
+            **{listener: Address(place.host, port) for listener, port in ports.items()},
+            join=join,
+            clock=RealWorld.make().clock,
+            command=place.command(*COMMAND, "--insecure"),
+            memory_bytes=_MEMORY_BYTES,
+        )
+        node.start()
+        self._stack.callback(node.wait_stopped, 0)
+        self._place_of[node] = place
+        return node
+
+    def settle(self) -> None:
+        """Wait until all members are well and no shard moves. Fails if a node has exited."""
+        for node in self.nodes:
+            wait_ready(node)
+        wait_members(self.nodes)
+        wait_voters(self.nodes, 3)
+        wait_moved(self.nodes[0], self.nodes)
+
+    @contextmanager
+    def kill(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:
+        victim = draw.choice(self.nodes[1:])
+        victim.kill()
+        yield [victim]
+        victim.start()
+        victim.wait_ready()
+
+    @contextmanager
+    def pause(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:
+        victim = draw.choice(self.nodes)
+        victim.pause()
+        yield [victim]
+        victim.resume()
+
+    @contextmanager
+    def cut(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:
+        """Cut a node off from all others. Its clients still reach it."""
+        victim = draw.choice(self.nodes)
+        others = [place for node, place in self._place_of.items() if node is not victim]
+        with self._place_of[victim].cut_from(others):
+            yield [victim]
+
+    @contextmanager
+    def cut_one_link(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:
+        """Cut two nodes apart. Any transaction may need that link, so no progress is expected."""
+        one, other = draw.sample(self.nodes, 2)
+        with self._place_of[one].cut_from([self._place_of[other]]):
+            yield self.nodes
+
+    @contextmanager
+    def join(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:
+        """Add a node, after removing one if there are four."""
+        first = self.nodes[0]
+        if len(self.nodes) == len(self.places):
+            leaver = draw.choice(self.nodes[1:])
+            Admin(first.admin).ask("POST", "/v1/nodes/remove", {"name": leaver.name})
+            assert leaver.wait_stopped(4 * WAIT_S) == 0, f"{leaver.name} was not removed"
+            del self._place_of[leaver]
+        joiner = self._start([first.peer])
+        joiner.wait_ready()
+        yield [joiner]
+        wait_moved(first, self.nodes)
+
+
+@contextmanager
+def faulty_cluster(directory: Path) -> Iterator[FaultyCluster]:
+    with near_places(4) as places, ExitStack() as stack:
+        cluster = FaultyCluster(directory, places, stack)
+        try:
+            yield cluster
+        except BaseException as error:
+            for node in cluster.nodes:
+                error.add_note(f"--- end of {node.log}\n{node.log_tail()}")
+            raise
