@@ -69,16 +69,22 @@ def ratio(servers, name, body, clients):
     return runs[0].rate / runs[1].rate
 
 
-def test_filtered_aggregations(servers):
-    ratios = {kind: ratio(servers, kind, aggregating(kind), 1) for kind in AGGREGATIONS}
+def test_filtered_aggregations(benchmark, servers):
+    def measure():
+        return {kind: ratio(servers, kind, aggregating(kind), 1) for kind in AGGREGATIONS}
+
+    ratios = benchmark.pedantic(measure, rounds=1, iterations=1)
+    benchmark.extra_info.update(ratios, median=statistics.median(ratios.values()))
     print(", ".join(f"{kind} {it:.2f}x" for kind, it in ratios.items()))
     print(verdict("median", statistics.median(ratios.values()), 2))
     print(verdict("least", min(ratios.values()), 0.8))
 
 
 @pytest.mark.parametrize("kind", QUERIES)
-def test_query_rate(servers, kind):
-    print(verdict(f"{kind} queries", ratio(servers, kind, QUERIES[kind], 16), 0.5))
+def test_query_rate(benchmark, servers, kind):
+    rate = benchmark.pedantic(ratio, (servers, kind, QUERIES[kind], 16), rounds=1, iterations=1)
+    benchmark.extra_info["rate"] = rate
+    print(verdict(f"{kind} queries", rate, 0.5))
 
 
 def test_bulk_until_searchable(servers, bodies):

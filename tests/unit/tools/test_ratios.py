@@ -1,0 +1,39 @@
+"""`ci/bench` compares and draws ratios."""
+
+import json
+from xml.etree import ElementTree as ET
+
+import pytest
+from kit import ratios
+
+
+def run(tmp_path, *, selects, copy):
+    """Judge a run with a ratio of rates and one of times, against saved speeds of 2 and 0.5."""
+    figures = {"Select by key, 64 clients": selects, "COPY": copy}
+    benchmarks = [
+        {"fullname": f"bench/suites/{it['test']}", "extra_info": {it["key"]: value}}
+        for it, value in zip(map(ratios.RATIOS.get, figures), figures.values(), strict=True)
+    ]
+    (tmp_path / "run").write_text(json.dumps({"benchmarks": benchmarks}))
+    (tmp_path / "saved").write_text(json.dumps(dict(zip(figures, (2, 0.5), strict=True))))
+    return ratios.main([f"--results={tmp_path}/run", f"--against={tmp_path}/saved"], tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("selects", "copy", "status"), [(1.5, 2.5, 0), (9, 0.1, 0), (1.49, 2, 1), (2, 2.7, 1)]
+)
+def test_a_fall_by_more_than_a_quarter_fails(tmp_path, selects, copy, status):
+    assert run(tmp_path, selects=selects, copy=copy) == status
+    assert ("FALLEN" in (tmp_path / "ratios.md").read_text()) == bool(status)
+    assert f"{1 / copy:.2f}x" in "".join(ET.parse(tmp_path / "benchmarks.svg").getroot().itertext())
+
+
+def test_a_run_without_ratios_fails(tmp_path):
+    (tmp_path / "run").write_text('{"benchmarks": []}')
+    assert ratios.main([f"--results={tmp_path}/run"], tmp_path) == 1
+
+
+def test_the_picture_in_the_manual_is_of_the_saved_run():
+    saved = json.loads(ratios.SAVED.read_text())
+    assert saved.keys() == ratios.RATIOS.keys()
+    assert ratios.PICTURE.read_text() == ratios.picture(saved)
