@@ -14,5 +14,5 @@ runs:
         path: |
           ~/.cache/phantomdb
           /usr/local/cargo/registry
-        key: ${{ github.workflow }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
-        restore-keys: ${{ github.workflow }}-
+        key: ${{ github.workflow }}-${{ github.job }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
+        restore-keys: ${{ github.workflow }}-${{ github.job }}-${{ runner.arch }}-
