@@ -23,6 +23,7 @@ pub fn table(n: u32, name: &str, columns: &[(&str, TypeId, i32)]) -> Table {
         default: None,
         missing: None,
         is_dropped: false,
+        generated: None,
     };
     Table {
         oid: FIRST_OID + 2 * n,
