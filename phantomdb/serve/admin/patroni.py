@@ -42,7 +42,7 @@ def cluster(health: Health) -> Response:
         member.update(lag=lag, receive_lag=lag, replay_lag=lag)
     # The first release's name for the cluster's id; `scope` is Patroni's.
     told["cluster"] = told["scope"]
-    optional = ("pause", "scheduled_switchover")
+    optional = ("pause", "scheduled_switchover", "hold_age_s")
     return Response.of({name: it for name, it in told.items() if it or name not in optional})
 
 
