@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
 import yaml
 from kit.cluster import LOOK_S, WAIT_S, wait_until
 
@@ -44,6 +45,7 @@ def test_compose_gives_valid_options_and_publishes_only_on_loopback():
     assert all((root / name).exists() for name in copied)
 
 
+@pytest.mark.slow
 def test_a_starting_node_extends_the_timeout_of_systemd(tmp_path, monkeypatch):
     monkeypatch.setenv("NOTIFY_SOCKET", f"@{tmp_path}")
     cluster = Cluster(tmp_path, nodes=1, clock=WORLD.clock, random=WORLD.random)
@@ -87,6 +89,7 @@ def name_server(answer):
             thread.join()
 
 
+@pytest.mark.slow
 def test_haproxy_follows_a_name_to_its_new_address(node, tmp_path):
     [member] = view.ask(node.admin, LOOK_S).members
     named = replace(member, host="n1.test", api_url=f"http://n1.test:{node.admin.port}/")

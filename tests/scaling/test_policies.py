@@ -128,14 +128,13 @@ def test_a_decision_is_withdrawn_once_its_load_is_gone(node):
     assert list(decisions(node, "brief"))[-1].startswith("no longer grow from 1 to")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("script", "said"),
     [
         ("echo over quota >&2; exit 1", "exited with code 1: over quota"),
-        pytest.param("sleep 100", "has not finished within 2 s", marks=pytest.mark.slow),
-        pytest.param(
-            'echo {\\"nodes\\": []}', "only 1 of 3 nodes after 1 s", marks=pytest.mark.slow
-        ),
+        ("sleep 100", "has not finished within 2 s"),
+        ('echo {\\"nodes\\": []}', "only 1 of 3 nodes after 1 s"),
     ],
 )
 def test_a_provider_that_fails_hangs_or_brings_no_node_pauses_the_policy(node, script, said):

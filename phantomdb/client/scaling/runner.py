@@ -78,7 +78,7 @@ class Runner:
         action = plan["action"]
         if action is None:
             self._tell("stage", "")
-            self._tell("action", f"The cluster has {plan['nodes']} nodes.")
+            self._tell("action", f"Nodes in the cluster: {plan['nodes']}.")
             return
         if action["error"]:
             return
@@ -137,7 +137,7 @@ class Runner:
         foreign = [it for it in plan["members"] if it["name"] not in own]
         drained = {it["name"] for it in plan["members"] if it["membership"] == "draining"}
         count = action["to"] - sum(it["name"] not in drained for it in foreign) + len(own & drained)
-        self._say(f"Asking the provider to have {count} machines.")
+        self._say(f"Asking the provider for machines, {count} in all.")
         self._provider.grow(count, members)
         self._begin_wait(action, self._join_s)
 

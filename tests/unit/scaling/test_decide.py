@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from phantomdb.scaling.planner import GAP_S, Situation, decide
@@ -37,8 +37,8 @@ def policy_sets(draw):
             f"p{number}",
             draw(st.sampled_from(Metric)),
             target,
-            target * draw(st.floats(1.001, 1.6)),
-            target * draw(st.floats(0, 0.999)),
+            target * draw(st.just(1.001) | st.floats(1.001, 1.6)),
+            target * draw(st.just(0.999) | st.floats(0, 0.999)),
             draw(st.integers(1, common)),
             draw(st.integers(common, 32)),
             draw(st.integers(1, WINDOW - 1)),
@@ -73,8 +73,11 @@ def test_bounds_always_hold(policies, nodes, load, rested_s, copies):
     assert (plan.policy is None) == (plan.wanted == nodes)
 
 
-@given(policy_sets(), SIZES, TOTALS)
-def test_constant_load_comes_to_rest_without_turning_back(policies, nodes, total):
+@given(policy_sets(), SIZES, TOTALS, st.floats(0, 14))
+@example([replace(BUSY, low=99)], 4, rate(0), 3.9)
+def test_constant_load_comes_to_rest_without_turning_back(policies, nodes, total, needed):
+    # The first policy's load is near the sizes that it allows.
+    total = replace(total, **{policies[0].metric: needed * policies[0].target})
     sizes = [nodes]
     while (wanted := decide(steady(nodes, total), policies, Situation(nodes)).wanted) != nodes:
         sizes.append(nodes := wanted)
