@@ -2,8 +2,8 @@
 
 - Nothing changes during a job, a join or an outage, and samples from before one do not count.
 - Growth goes at once to the size that brings the mean to the target.
-- Shrinking goes one node at a time, only if the rest would stay under the high mark, and never
-  while a quorum is at risk. So a constant load comes to rest.
+- Shrinking goes one node at a time, only if the rest would still meet the target, and never while
+  a quorum is at risk. So a constant load comes to rest, and no change is undone.
 - Of several automatic policies the largest wish wins, within the bounds of all. A node is released
   only if every other policy would still meet its target.
 """
@@ -149,8 +149,8 @@ def _size_for(policy: Policy, values: Sequence[float], situation: Situation) -> 
         return needed, why
     if highest < policy.low:
         why = f"{measured}, below the low mark of {show(policy.low)}"
-        if nodes > max(policy.min_nodes, 1) and highest * nodes >= policy.high * (nodes - 1):
-            return nodes, f"{why}, but {nodes - 1} nodes would reach the high mark"
+        if nodes > max(policy.min_nodes, 1) and highest * nodes > policy.target * (nodes - 1):
+            return nodes, f"{why}, but {nodes - 1} nodes would miss the target"
         return _one_less(why, policy, situation)
     marks = f"{show(policy.low)} and {show(policy.high)}"
     where = "between" if policy.low <= mean <= policy.high else "at times between"

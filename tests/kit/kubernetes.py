@@ -16,6 +16,7 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import Self
 from uuid import uuid4
 
 from cryptography.hazmat.primitives import serialization
@@ -187,9 +188,12 @@ class Kubelet:
             self._pods[uid].enter_context(process)
         self._synced_at = time.monotonic()
 
-    def close(self) -> None:
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *failure) -> None:
         for stack in self._pods.values():
-            stack.close()
+            stack.__exit__(*failure)
 
     def command(self, pod, container) -> list[str]:
         """Return a container's command, for this machine."""

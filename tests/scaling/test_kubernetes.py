@@ -3,7 +3,6 @@
 import json
 import socket
 import subprocess
-from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -61,7 +60,7 @@ def test_the_manifests_form_a_cluster_that_grows_and_shrinks_and_grows_again(pla
     files = f"--from-file={certs}/ca.crt", f"--from-file={certs}/ca.key"
     plane.run(*secret, "phantomdb-authority", *files)
     plane.run(*secret, "phantomdb-scaler", f"--from-file={certs}/clients/scaler")
-    with closing(Kubelet(plane, "shop", tmp_path)) as node:
+    with Kubelet(plane, "shop", tmp_path) as node:
         [container] = plane.get("shop", "sts", "phantomdb")["spec"]["template"]["spec"][
             "containers"
         ]
