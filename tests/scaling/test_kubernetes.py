@@ -14,8 +14,8 @@ from kit.scaling import SCALE_S, Scaler, crowd, set_policy, wait_rest
 from kit.writer import writing
 
 from phantomdb.base.errors import UsageError
-from phantomdb.client.scaling.kubernetes import KubernetesProvider
 from phantomdb.client.scaling.provider import Members, ProviderFailed
+from phantomdb.client.scaling.statefulsets import KubernetesProvider
 
 pytestmark = [
     pytest.mark.slow,

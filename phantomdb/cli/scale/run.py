@@ -129,7 +129,7 @@ def _provider(options: _Options, world: RealWorld) -> Iterator[Provider]:
         hint = "In a clone of PhantomDB, run: pip install '.[kubernetes]'"
         raise Refused("--provider kubernetes needs the Kubernetes client", hint=hint)
     else:
-        from phantomdb.client.scaling.kubernetes import KubernetesProvider  # noqa: PLC0415
+        from phantomdb.client.scaling.statefulsets import KubernetesProvider  # noqa: PLC0415
 
         namespace = options.namespace or "default"
         yield KubernetesProvider(
