@@ -141,7 +141,11 @@ class ClusterConnection:
                 return self._exchange(admin, method, path, body)  # It was closed while idle.
             if isinstance(error, OSError | http.client.HTTPException):
                 why = error if isinstance(error, OSError) else "the response is not whole HTTP"
-                raise Unreachable(f"{admin.address} has not answered {path}: {why}") from error
+                hint = (
+                    "" if self.cluster else "--address is a node's admin address (--listen-admin)."
+                )
+                message = f"{admin.address} has not answered {path}: {why}"
+                raise Unreachable(message, hint=hint) from error
             raise
         if not response.will_close:
             with self._lock:

@@ -85,7 +85,8 @@ def follow(api: Remote, *, path: Path, jobs: int, every_s: float, once: bool) ->
     with Source(api.admin) as source:
         copier = Copier(source, Folder(path), jobs)
         for piece in copier.follow(None if once else every_s, lambda it: click.echo(it, err=True)):
-            _report(api, piece)
+            if piece.files or once or api.as_json:
+                _report(api, piece)
 
 
 @backup.command("list", epilog="Example: phantomdb backup list /mnt/backups")
