@@ -108,7 +108,7 @@ class Sources:
         self.role = call.caller.role
         self.parameters = dict(parse_qsl(call.request.query))
         #: The body of `/cluster`.
-        self.cluster: Json = json.loads(patroni.cluster(facts.health).body)
+        self.cluster: Json = json.loads(bytes(patroni.cluster(facts.health).body))
 
     def require_quorum(self) -> None:
         """Raise `NoLeader` at once, instead of waiting for the system group or the catalog."""
@@ -121,7 +121,7 @@ class Sources:
         self._call.caller.needs(power)
         self.require_quorum()
         request = replace(self._call.request, method="GET", path=path, query=query, body=b"")
-        return json.loads((await handler(replace(self._call, request=request))).body)
+        return json.loads(bytes((await handler(replace(self._call, request=request))).body))
 
     async def rows(self, text: str, *parameters: Parameter, database: str = "") -> list[Json]:
         """Return the rows of a query, each by column name."""
