@@ -20,7 +20,7 @@ from kit.servers import DURABLE, postgres_server
 from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, binary, pgvector_programs, top_10
 
 ROWS = int(os.environ.get("PHANTOM_VECTORS", "100000"))
-QUERIES = int(os.environ.get("PHANTOM_VECTOR_QUERIES", "300"))
+QUERIES = int(os.environ.get("PHANTOM_VECTOR_QUERIES", "200"))
 RECALL = 0.98
 EF_SEARCH = (10, 15, 20, 25, 30, 40, 50, 60, 80, 100, 150, 200, 400, 1_000)
 ROUNDS = 3

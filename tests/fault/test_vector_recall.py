@@ -6,7 +6,8 @@ PHANTOM_VECTORS is the number of rows.
 import os
 
 import pytest
-from kit.cluster import running_cluster, session, wait_until
+from kit.cluster import running_cluster, wait_until
+from kit.databases import Database
 from kit.rebalancing import wait_moved
 from kit.spread import distribute
 from kit.vectors import INDEX, TABLE, Embeddings, Items, searches, text, top_10
@@ -23,7 +24,7 @@ def test_recall_survives_replacement_kills_and_moves(tmp_path, record_property):
     items, queries = Items(source.draw(ROWS)), source.draw(50)
 
     def check(node, when):
-        with session(node, statement_timeout_s=BUILD_S) as db:
+        with Database(node.pg.port, "postgres").connect() as db:
             db.execute("SET hnsw.ef_search = 100")
             assert items.recall(db, queries[:5]) >= 0.9, "while the index may not be ready"
 
@@ -47,7 +48,7 @@ def test_recall_survives_replacement_kills_and_moves(tmp_path, record_property):
 
     with running_cluster(tmp_path, nodes=1, memory_bytes=1 << 30) as cluster:
         [first] = cluster.nodes
-        with session(first, statement_timeout_s=BUILD_S) as db:
+        with Database(first.pg.port, "postgres").connect() as db:
             db.execute(f"{TABLE.format(128)}; SET phantom.shard_copies = 1")
             distribute(db, "items", "id", shards=2)
             items.copy(db)
@@ -67,17 +68,16 @@ def test_recall_survives_replacement_kills_and_moves(tmp_path, record_property):
         first.wait_ready()
         check(first, "killed")
 
+        # One of the two shards moves to the new node.
         second = cluster.add()
-        with session(first, statement_timeout_s=BUILD_S) as db:
-            wait_moved(first)
-            on_first = "SELECT shardid FROM citus_shards WHERE nodeport = %s"
-            move = "SELECT citus_move_shard_placement(%s, 1, 2)"
-            held = {it for (it,) in db.execute(on_first, (second.pg.port,))}
-            for (shard,) in db.execute(on_first, (first.pg.port,)).fetchall():
-                if shard not in held:
-                    db.execute(move, (shard,))
-        wait_moved(first, [second])
+        wait_moved(first, [first, second])
         check(first, "moved")
-        wait_until(
-            first, "old files are gone", lambda: not any((first.directory / "vectors").iterdir())
-        )
+
+        def sets_with_files(node):
+            return {it.name.split("-")[0] for it in (node.directory / "vectors").glob("*")}
+
+        def has_one_shard_each():
+            old, new = sets_with_files(first), sets_with_files(second)
+            return len(old) == len(new) == 1 and old != new
+
+        wait_until(first, "the files have followed the shard", has_one_shard_each)

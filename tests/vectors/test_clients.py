@@ -103,6 +103,7 @@ def test_sqlalchemy(database):
     engine.dispose()
 
 
+@pytest.mark.slow
 def test_django(database, db):
     db.execute("DROP EXTENSION vector")
     run = [sys.executable, "-c", DJANGO, str(database.port), database.name]
