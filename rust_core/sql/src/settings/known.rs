@@ -1,6 +1,7 @@
 //! The table of supported settings, and the names of PostgreSQL's other settings.
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_types::vector::SearchSettings;
 
 use super::freshness::{FOLLOWER_READS, READ_STALENESS, READ_STALENESS_DEFAULT, SESSION_TOKEN};
 use super::networks::LOGIN_FROM;
@@ -72,8 +73,8 @@ pub(super) const IDEMPOTENCY_KEY: &str = "phantom.idempotency_key";
 const SHARD_COUNT: &str = "citus.shard_count";
 
 /// The number of candidates that a search of an `hnsw` index begins with, and the most that it takes.
-pub(super) const EF_SEARCH: &str = "hnsw.ef_search";
-pub(super) const MAX_SCAN_TUPLES: &str = "hnsw.max_scan_tuples";
+const EF_SEARCH: &str = "hnsw.ef_search";
+const MAX_SCAN_TUPLES: &str = "hnsw.max_scan_tuples";
 
 /// Whether queries are cut into fragments.
 const PUSHDOWN: &str = "phantom.pushdown";
@@ -110,6 +111,17 @@ impl super::Settings {
         let default = find(name).map_or("", |known| known.default);
         // The value was checked before it was stored.
         let _ = self.set_at_startup(name, value.unwrap_or(default));
+    }
+
+    /// The settings of vector searches.
+    pub(super) fn search_settings(&self) -> SearchSettings {
+        let default = SearchSettings::default();
+        let number = |name: &str| self.values.get(name).and_then(|value| value.parse::<u32>().ok());
+        SearchSettings {
+            ef_search: number(EF_SEARCH).unwrap_or(default.ef_search),
+            max_scan_tuples: number(MAX_SCAN_TUPLES).unwrap_or(default.max_scan_tuples),
+            uses_index: self.values.get("enable_indexscan").is_none_or(|value| value == "on"),
+        }
     }
 
     /// The value of `phantom.pushdown`.

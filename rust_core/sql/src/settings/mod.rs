@@ -504,11 +504,7 @@ impl Settings {
         if self.values.get("bytea_output").is_some_and(|output| output == "escape") {
             format.bytea_output = BytesOutput::Escape;
         }
-        let number = |name| self.values.get(name).and_then(|value| value.parse().ok());
-        let hnsw = &mut format.hnsw;
-        hnsw.ef_search = number(known::EF_SEARCH).unwrap_or(hnsw.ef_search);
-        hnsw.max_scan_tuples = number(known::MAX_SCAN_TUPLES).unwrap_or(hnsw.max_scan_tuples);
-        hnsw.uses_index = self.values.get("enable_indexscan").is_none_or(|value| value == "on");
+        format.hnsw = self.search_settings();
         format
     }
 }
