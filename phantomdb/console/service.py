@@ -100,7 +100,8 @@ def _check_host(request: HttpRequest, own_host: str) -> None:
     Any web site can point its own name at 127.0.0.1, and would then read the pages.
     """
     try:
-        if not ip_address(Address.parse(request.whence).host).is_loopback:
+        client = Address.parse(request.whence).host.removeprefix("::ffff:")
+        if not ip_address(client).is_loopback:
             return
         named = dict(request.headers).get("host", "localhost")
         host = Address.parse(named, default_port=80).host.lower()
