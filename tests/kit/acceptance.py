@@ -41,7 +41,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.stash[_LEFT_OUT] = Counter()
     if target := _target():
-        from kit.lending import check_named  # noqa: PLC0415
+        from kit.named_scratch import check_named  # noqa: PLC0415
 
         check_named(target)
     if path := config.getoption("report"):
@@ -78,7 +78,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def named_cluster_objects() -> Iterator[None]:
     """On a named cluster, create the suite's database, and afterwards remove all that it made."""
     if target := _target():
-        from kit.lending import scratch_objects  # noqa: PLC0415
+        from kit.named_scratch import scratch_objects  # noqa: PLC0415
 
         with scratch_objects(target):
             yield
