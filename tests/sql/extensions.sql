@@ -22,6 +22,8 @@ SELECT digest('abc', 'absent')
 
 SELECT length(gen_random_bytes(1024)), digest(NULL::text, 'md5')
 
+SELECT length(gen_salt('bf'))
+
 SELECT gen_random_bytes(0)
 
 SELECT gen_random_bytes(1025)

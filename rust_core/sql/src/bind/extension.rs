@@ -29,6 +29,13 @@ pub(super) fn has_function(name: &str) -> bool {
         || phantom_agg::aggregates_named(name).any(|row| is_of_extension(row.oid))
 }
 
+/// Whether a function is one of pgcrypto's that are not implemented.
+pub(super) fn is_absent_function(name: &str) -> bool {
+    let of_passwords = ["crypt", "gen_salt"];
+    let of_ciphers = ["encrypt", "decrypt", "encrypt_iv", "decrypt_iv", "armor", "dearmor"];
+    of_passwords.contains(&name) || of_ciphers.contains(&name) || name.starts_with("pgp_")
+}
+
 /// Whether `OPERATOR(public.name)` is an operator of an extension.
 pub(super) fn has_operator(name: &str) -> bool {
     catalog::operators_named(name).any(|row| is_of_extension(row.oid))

@@ -232,7 +232,9 @@ impl Binder<'_> {
             && window_functions::named(name).next().is_none()
             && !super::percentile::is_percentile(name)
             && (!shown.contains('.') || shown.contains("pg_catalog."));
-        if is_unheard_of && foreign::is_foreign_function(name) {
+        if is_unheard_of && foreign::is_foreign_function(name)
+            || super::extension::is_absent_function(name)
+        {
             return self.unsupported(location, format!("function {name}"));
         }
         let with = |types: &[TypeId]| {
