@@ -1,6 +1,7 @@
 """The `phantomdb` program. Each command has its own module."""
 
 import importlib
+import keyword
 
 import click
 
@@ -13,6 +14,9 @@ _COMMANDS = {
 }
 _COMMANDS |= {name: f"backups.{name}" for name in ("backup", "restore", "feed", "hold")}
 _COMMANDS["completion"] = "completion"
+
+
+_COMMANDS["import"] = "importing"
 
 
 class _LazyGroup(click.Group):
@@ -29,7 +33,7 @@ class _LazyGroup(click.Group):
         if cmd_name not in _COMMANDS:
             return None
         module = importlib.import_module(f"phantomdb.cli.{_COMMANDS[cmd_name]}")
-        command = getattr(module, cmd_name)
+        command = getattr(module, f"{cmd_name}_" if keyword.iskeyword(cmd_name) else cmd_name)
         assert isinstance(command, click.Command), f"{cmd_name} is a command"
         return command
 
@@ -41,6 +45,7 @@ _HELP = """PhantomDB: a distributed database that speaks PostgreSQL.
 phantomdb demo                      run a local cluster on real data
 phantomdb start --data ./node1      run a node
 phantomdb status --address H:P      show members and Raft groups
+phantomdb import FILE TABLE         load a CSV file into a table
 phantomdb cert authority            create TLS certificates
 phantomdb saga work MODULE          run sagas; also list, retry or abort them
 phantomdb ha switchover             change the primary

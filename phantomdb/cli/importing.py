@@ -1,0 +1,216 @@
+"""`phantomdb import`: loads a CSV file into a table."""
+
+import json
+import shutil
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+import click
+
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.cli.output import TerminalOutput
+from phantomdb.importing.layout import find_layout, known_names
+from phantomdb.importing.options import Options
+from phantomdb.importing.plan import Plan, make_plan
+from phantomdb.importing.source import open_source
+from phantomdb.node.world import RealWorld
+
+#: Progress is reported after this many rows.
+_STEP_ROWS = 1_000
+_INTERRUPTED = 130
+
+
+def _delimiter(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
+    value = "\t" if value in ("tab", r"\t") else value
+    if value is not None and (len(value) != 1 or value in '"\r\n'):
+        raise click.BadParameter("it must be one character other than a quote, or 'tab'")
+    return value
+
+
+def _encoding(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
+    try:
+        "".encode(value or "ascii")  # Refuses codecs that are no text encodings, too.
+    except LookupError:
+        raise click.BadParameter(f"no encoding is called {value!r}") from None
+    return value
+
+
+def _names(_: click.Context, __: click.Parameter, value: str | None) -> tuple[str, ...]:
+    return tuple(name.strip() for name in value.split(",")) if value else ()
+
+
+@click.command("import")
+@click.argument(
+    "file", type=click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path)
+)
+@click.argument("table")
+@click.option(
+    "--dsn",
+    default="127.0.0.1:5432",
+    show_default=True,
+    envvar="PHANTOMDB_DSN",
+    show_envvar=True,
+    help="The cluster: HOST:PORT,HOST:PORT, or a libpq connection string or URL.",
+)
+@click.option(
+    "--create",
+    is_flag=True,
+    help="Create the table if it does not exist, with types that fit the values.",
+)
+@click.option("--delimiter", callback=_delimiter, help="The separator: one character, or 'tab'.")
+@click.option("--encoding", callback=_encoding, help="The encoding, such as utf-8 or cp1250.")
+@click.option(
+    "--header-line", type=click.IntRange(min=0), help="The line of the header; 0 if there is none."
+)
+@click.option(
+    "--columns",
+    callback=_names,
+    metavar="A,B,..",
+    help="Names for the file's columns, in its order.",
+)
+@click.option(
+    "--ignore-column",
+    "ignored_columns",
+    multiple=True,
+    metavar="NAME",
+    help="Leave out a column of the file. May be repeated.",
+)
+@click.option(
+    "--date-order", type=click.Choice(["dmy", "mdy", "ymd"]), help="How to read 01/02/2024."
+)
+@click.option(
+    "--decimal", type=click.Choice([".", ","]), help="The decimal mark, which decides 1.234."
+)
+@click.option("--null", "nulls", multiple=True, help="A text that means NULL. May be repeated.")
+@click.option(
+    "--skip-last",
+    type=click.IntRange(min=0),
+    metavar="ROWS",
+    help="Leave out rows at the end, such as totals.",
+)
+@click.option(
+    "--fill-short-rows",
+    "fills_short_rows",
+    is_flag=True,
+    help="Read missing fields at the end of a row as empty.",
+)
+@click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
+def import_(
+    file: Path, table: str, dsn: str, *, create: bool, as_json: bool, **options: Any
+) -> None:
+    """Load a CSV file into a table, in one transaction. FILE may be - for standard input.
+
+    Finds the separator, the encoding and the header, skips titles and empty rows, and matches
+    columns by name. If the file has two readings, nothing is imported, and the message names the
+    line and the option that decides.
+    """
+    output = TerminalOutput(RealWorld.make().clock)
+    try:
+        if not find_spec("psycopg"):
+            raise Refused(
+                "import needs psycopg, from the extra phantomdb[client]",
+                hint="In a clone of PhantomDB, run: pip install '.[client]'",
+            )
+        with _rereadable(file) as path:
+            plan, is_new = _run(path, table, dsn, Options(**options), output, create=create)
+    except PhantomError as error:
+        output.fail(error)
+        sys.exit(1)
+    except KeyboardInterrupt:
+        sys.exit(_INTERRUPTED)
+    _report(plan, table, output, is_new=is_new, as_json=as_json)
+
+
+@contextmanager
+def _rereadable(file: Path) -> Iterator[Path]:
+    """Yield a file that can be read several times: a copy, for standard input or a pipe."""
+    if str(file) != "-" and file.is_file():
+        yield file
+        return
+    with tempfile.NamedTemporaryFile() as copy, click.open_file(str(file), "rb") as stream:
+        shutil.copyfileobj(stream, copy)
+        copy.flush()
+        yield Path(copy.name)
+
+
+def _run(
+    path: Path, table: str, dsn: str, options: Options, output: TerminalOutput, *, create: bool
+) -> tuple[Plan, bool]:
+    """Import a file. Returns its plan, and whether the table is new."""
+    import psycopg
+
+    from phantomdb.client.dsn import conninfo, parse
+    from phantomdb.importing.load import find_target, load
+
+    outcome = "Nothing was imported."
+    try:
+        with psycopg.connect(
+            conninfo(*parse(dsn, {"client_encoding": "UTF8"})), autocommit=True
+        ) as connection:
+            target = find_target(connection, table)
+            if target.columns is None and not create:
+                raise Refused(f'table "{table}" does not exist', hint="Add --create to create it.")
+            source = open_source(path, options, lambda row: known_names(row, target.columns or ()))
+            layout = find_layout(source, target.columns, options)
+            with output.progress("checking", sum(1 for _ in source.lines())) as advance:
+                plan = make_plan(layout, _in_steps(advance))
+            with connection.transaction():
+                with output.progress("importing", plan.row_count) as advance:
+                    load(connection, target, plan, _in_steps(advance))
+                outcome = "It is unknown whether the rows were imported: look before you retry."
+    except psycopg.Error as error:
+        is_refusal = error.sqlstate is not None and error.sqlstate[:2] in ("23", "42")
+        is_refusal = is_refusal or error.sqlstate == "40001"
+        raise Refused(
+            str(error).strip(), hint="Nothing was imported." if is_refusal else outcome
+        ) from None
+    except (OSError, ValueError) as error:
+        raise Refused(str(error), hint=outcome) from None
+    return plan, target.columns is None
+
+
+def _in_steps(advance: Callable[[int], None]) -> Callable[[], None]:
+    done = 0
+
+    def on_row() -> None:
+        nonlocal done
+        done += 1
+        if done % _STEP_ROWS == 0:
+            advance(_STEP_ROWS)
+
+    return on_row
+
+
+def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_json: bool) -> None:
+    source, header = plan.layout.source, plan.layout.header
+    if as_json:
+        found = {
+            "encoding": source.encoding,
+            "delimiter": source.delimiter,
+            "header_line": header.line if header else 0,
+        }
+        columns = {column.name: column.type_name for column in plan.columns}
+        click.echo(
+            json.dumps(
+                {
+                    "table": table,
+                    "rows": plan.row_count,
+                    "created": is_new,
+                    "columns": columns,
+                    **found,
+                }
+            )
+        )
+        return
+    if is_new:
+        output.say(f"Created table {table}.")
+        output.table(["column", "type"], [(it.name, it.type_name) for it in plan.columns])
+    form = f"{source.encoding}, separator {source.delimiter!r}"
+    where = f"header on line {header.line}" if header else "no header"
+    rows = f"{plan.row_count:,} row{'s' * (plan.row_count != 1)}"
+    output.say(f"Imported {rows} into {table} ({form}, {where}).")

@@ -1,0 +1,143 @@
+"""Files as people save them: the rows that an import reads, or the reason that it reads none."""
+
+from pathlib import Path
+
+import pytest
+
+from phantomdb.importing.layout import Column, find_layout, known_names
+from phantomdb.importing.options import BadFile, Options
+from phantomdb.importing.plan import Plan, make_plan
+from phantomdb.importing.source import open_source
+
+TABLE = [
+    Column("id", "int4"),
+    Column("full_name", "text"),
+    Column("price", "numeric"),
+    Column("sold", "date"),
+]
+PLAIN = "id,full_name,price,sold\n1,Zoë,1234.5,2024-02-01\n2,,0.25,2024-02-13\n"
+ROWS = [
+    {"id": "1", "full_name": "Zoë", "price": "1234.5", "sold": "2024-02-01"},
+    {"id": "2", "full_name": None, "price": "0.25", "sold": "2024-02-13"},
+]
+SAME = {
+    "plain": PLAIN.encode(),
+    **{name: PLAIN.encode(name) for name in ("utf-8-sig", "utf-16", "utf-16-be", "cp1252")},
+    "crlf": PLAIN.replace("\n", "\r\n").encode(),
+    "cr": PLAIN.replace("\n", "\r").encode(),
+    "tabs": PLAIN.replace(",", "\t").encode(),
+    "padded": PLAIN.replace(",", " , ").encode(),
+    "excel's separator": ("sep=|\n" + PLAIN.replace(",", "|")).encode(),
+    "titles": ("Sales, by day\n,,,\n" + PLAIN.replace("\n", "\n\n") + ",,,\n").encode(),
+    "blank column": PLAIN.replace("\n", ",\n").encode(),
+    "joined": PLAIN.replace("\n2", "\n\ufeffid,full_name,price,sold\n2").encode(),
+    "german": "Sold;Price;Full Name;ID\n01.02.2024;1.234,5;Zoë;1\n13.02.2024;0,25;;2\n".encode(),
+    "american": 'ID,Full-Name,Price,Sold\n1,Zoë,"1,234.5",2/1/2024\n2,,.25,2/13/2024'.encode(),
+    "months": PLAIN.replace("2024-02-01", "1-Feb-24")
+    .replace("2024-02-13", '"Feb 13, 2024"')
+    .encode(),
+}
+
+
+def plan_of(folder: Path, data: bytes | str, table: list[Column] | None, **given) -> Plan:
+    path, options = folder / "file.csv", Options(**given)
+    path.write_bytes(data.encode() if isinstance(data, str) else data)
+    source = open_source(path, options, lambda row: known_names(row, table or ()))
+    return make_plan(find_layout(source, table, options), lambda: None)
+
+
+def rows_of(plan: Plan) -> list[dict[str, str | None]]:
+    return [dict(zip((it.name for it in plan.columns), row, strict=True)) for row in plan.rows()]
+
+
+@pytest.mark.parametrize("table", [TABLE, None], ids=["existing", "new"])
+@pytest.mark.parametrize("form", SAME)
+def test_every_form_of_a_file_gives_the_same_rows(tmp_path: Path, form: str, table) -> None:
+    assert rows_of(plan_of(tmp_path, SAME[form], table)) == ROWS
+
+
+@pytest.mark.parametrize(
+    ("data", "message", "option", "decision", "first"),
+    [
+        (
+            "id,sold\n\n1,01/02/2024",
+            "line 3: '01/02/2024'",
+            "--date-order",
+            {"date_order": "dmy"},
+            ["1", "2024-02-01"],
+        ),
+        ("id;price\n1;1.234", "line 2: '1.234'", "--decimal", {"decimal": ","}, ["1", "1234"]),
+        ("id,price\n1,2\nTotal,2", "line 3 begins", "--skip-last", {"skip_last": 1}, ["1", "2"]),
+        (
+            "id,price\n1\n2,3",
+            "line 2 has only 1 of 2",
+            "--fill-short-rows",
+            {"fills_short_rows": True},
+            ["1", None],
+        ),
+        (
+            "id,prise\n1,2",
+            'line 1 names a column "prise"',
+            "--ignore-column",
+            {"ignored_columns": ("prise",)},
+            ["1"],
+        ),
+        (
+            "a,b\n1,2",
+            "line 1 names no column",
+            "--header-line",
+            {"header_line": 1, "columns": ("price", "id")},
+            ["1", "2"],
+        ),
+        ("id,price\n1,?", "line 2: '?'", "--null", {"nulls": ("?",)}, ["1", None]),
+        (
+            b"full_name\n\xc3\xa9\n\xe9",
+            "line 2 is UTF-8, but line 3",
+            "--encoding",
+            {"encoding": "cp1252"},
+            ["Ã©"],
+        ),
+        (
+            "1,5;2\n3,5;4",
+            "line 1 can be split",
+            "--delimiter",
+            {"delimiter": ";", "columns": ("price", "id")},
+            ["1.5", "2"],
+        ),
+    ],
+)
+def test_a_doubt_names_its_line_and_the_option_that_decides(
+    tmp_path: Path, data, message: str, option: str, decision, first
+) -> None:
+    with pytest.raises(BadFile) as refusal:
+        plan_of(tmp_path, data, TABLE)
+    assert message in refusal.value.message
+    assert option in refusal.value.hint
+    assert next(plan_of(tmp_path, data, TABLE, **decision).rows()) == first
+
+
+@pytest.mark.parametrize(
+    ("data", "message"),
+    [
+        ("", "no rows"),
+        ("id,full_name\n1,é\n2,\0", "line 3 has a zero byte"),
+        (b"PK\x03\x04", "workbook"),
+        ('id,full_name\n1,"open\n2,b', "line 2 has a quote"),
+        ("id,full_name\n1,a,b", "line 2 has 'b' in field 3"),
+        ("id,sold\n1,13/01/2024\n2,01/13/2024", "line 3: .* contradicts the lines before"),
+        ("id,sold\n1,2024-01-01 10:30", "is no date"),
+        ("id,ID\n1,2", 'fields for column "id"'),
+    ],
+)
+def test_a_bad_file_is_refused(tmp_path: Path, data, message: str) -> None:
+    with pytest.raises(BadFile, match=message):
+        plan_of(tmp_path, data, TABLE)
+
+
+def test_a_new_table_gets_types_that_lose_nothing(tmp_path: Path) -> None:
+    data = (
+        "Zip,N,Big,When,Zoned,Ok,Empty\n01067,1,1,2024-01-01,2024-01-01T10:00Z,TRUE,\n"
+        f"10115,NA,{10**20},2024-01-01 9:30 PM,2024-01-01,false,\n"
+    )
+    types = [column.type_name for column in plan_of(tmp_path, data, None).columns]
+    assert types == ["text", "int8", "numeric", "timestamp", "timestamptz", "bool", "text"]
