@@ -24,6 +24,7 @@ from phantomdb.catalog.decisions import (
     WrongObjectType,
 )
 from phantomdb.catalog.descriptors import (
+    SERIAL,
     Check,
     Column,
     Comment,
@@ -236,9 +237,13 @@ class Drop:
         if found != self.kind:
             hint = f"Use DROP {found.upper()} to remove a{'n' * (found == 'index')} {found}."
             raise WrongObjectType(f'"{name}" is not a {self.kind}', hint=hint)
-        if table.sequence is not None and table.sequence.owner is not None:
-            message = f"cannot drop sequence {table.name} because other objects depend on it"
-            raise StillDependedOn(message, hint="Drop the column or the table that it goes with.")
+        owner, attnum = (table.sequence and table.sequence.owner) or (0, 0)
+        for other in (it for it in self.related if it.oid == owner):
+            column = other.columns[attnum - 1]
+            if isinstance(column.default, tuple) and column.default[1] != SERIAL:
+                of = f"column {column.name} of table {other.name}"
+                message = f"cannot drop sequence {table.name} because {of} requires it"
+                raise StillDependedOn(message, hint=f"You can drop {of} instead.")
 
 
 Change = (

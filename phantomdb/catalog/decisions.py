@@ -36,6 +36,22 @@ class WrongObjectType(PhantomError, sqlstate="42809"):
     """The name belongs to another kind of object."""
 
 
+class DuplicateColumn(PhantomError, sqlstate="42701"):
+    """The table has a column of that name."""
+
+
+class DuplicateObject(PhantomError, sqlstate="42710"):
+    """The table has a constraint of that name."""
+
+
+class WrongSyntax(PhantomError, sqlstate="42601"):
+    """Another statement does that."""
+
+
+class InvalidDefinition(PhantomError, sqlstate="42P16"):
+    """A table cannot be like that."""
+
+
 class StillDependedOn(PhantomError, sqlstate="2BP01"):
     """Other objects depend on the one being dropped."""
 

@@ -9,9 +9,10 @@ from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
 from phantomdb.base.errors import LimitExceeded, PhantomError, Remark, UsageError
-from phantomdb.catalog.alter import DuplicateObject, without_column
+from phantomdb.catalog.alter import without_column
 from phantomdb.catalog.decisions import (
     Decision,
+    DuplicateObject,
     StillDependedOn,
     UndefinedObject,
     cascaded,

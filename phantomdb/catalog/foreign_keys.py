@@ -18,7 +18,7 @@ from phantomdb.catalog.decisions import (
     WrongObjectType,
     cascaded,
 )
-from phantomdb.catalog.descriptors import DEFERRAL, UNPROVEN, Descriptor, ForeignKey, Table
+from phantomdb.catalog.descriptors import DEFERRAL, SERIAL, UNPROVEN, Descriptor, ForeignKey, Table
 
 #: The prefix of temporary schemas.
 TEMPORARY = "pg_temp_"
@@ -207,7 +207,8 @@ def release_defaults(
         for table in filter(None, map(draft.get, staying)):
             columns = list(table.columns)
             for at, column in enumerate(columns):
-                if isinstance(column.default, str) and literal in column.default:
+                is_named = isinstance(column.default, str) and literal in column.default
+                if is_named or column.default == (relation.oid, SERIAL):
                     called = f"default value for column {column.name} of table {shown(table)}"
                     released.append((called, f"{relation.kind} {shown(relation)}"))
                     columns[at] = replace(column, default=None)

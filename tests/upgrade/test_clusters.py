@@ -76,6 +76,10 @@ def test_a_cluster_of_a_release_opens_whole(archive: Path, tmp_path: Path) -> No
             check_answers(node, stale)
         for node, schema in zip(cluster.nodes, workload.SCHEMAS, strict=False):
             check_rules(node, schema)
+        with session(cluster.nodes[0]) as db:
+            db.execute("ALTER TABLE logged.orders RENAME total TO amount")
+            [(definition,)] = db.execute("SELECT pg_get_viewdef('logged.spending')")
+        assert "sum(orders.amount) AS total" in definition
 
 
 @pytest.mark.slow

@@ -9,8 +9,13 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from phantomdb.base.errors import Remark
-from phantomdb.catalog.alter import DuplicateObject
-from phantomdb.catalog.decisions import Decision, StillDependedOn, UndefinedObject, skipped
+from phantomdb.catalog.decisions import (
+    Decision,
+    DuplicateObject,
+    StillDependedOn,
+    UndefinedObject,
+    skipped,
+)
 from phantomdb.catalog.descriptors import Descriptor, Namespace
 
 

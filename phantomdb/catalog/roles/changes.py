@@ -13,11 +13,11 @@ from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Literal
 
 from phantomdb.base.errors import InUse, NotSupported, PhantomError, Remark
-from phantomdb.catalog.alter import DuplicateObject
 from phantomdb.catalog.decisions import (
     SUCCESS,
     WARNING,
     Decision,
+    DuplicateObject,
     StillDependedOn,
     UndefinedObject,
     skipped,

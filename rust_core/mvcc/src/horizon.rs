@@ -346,6 +346,29 @@ impl Reading {
         self.at
     }
 
+    /// Another guard for the same read.
+    #[must_use]
+    pub fn again(&self) -> Self {
+        const COUNTED: &str = "it was counted when it began";
+        let mut state = self.horizon.0.lock();
+        if let Some(group) = self.behind {
+            *state
+                .behind
+                .get_mut(&group)
+                .and_then(|reads| reads.get_mut(&self.at))
+                .expect(COUNTED) += 1;
+        } else {
+            let place = state.place(self.at).expect(COUNTED);
+            state.running[place].1 += 1;
+        }
+        Self {
+            horizon: Arc::clone(&self.horizon),
+            at: self.at,
+            behind: self.behind,
+            sight: self.sight.clone(),
+        }
+    }
+
     /// The versions that are visible to the read.
     pub fn sight(&self) -> &Sight {
         &self.sight

@@ -30,6 +30,8 @@ pub enum CopyWith {
         columns: Vec<(String, TypeId)>,
         /// What whoever copies has to be allowed.
         need: Need,
+        /// The text of WHERE.
+        filter: Option<String>,
     },
     /// TO STDOUT: the text of a query.
     Query(String),
@@ -45,13 +47,63 @@ pub struct CopyForm {
     /// What stands for NULL.
     pub null: String,
     /// Whether the first line names the columns.
-    pub has_header: bool,
+    pub header: Header,
     /// Around a value of CSV.
     pub quote: u8,
     /// Before a quote inside one.
     pub escape: u8,
     /// The encoding of text and CSV data; `None` is the client's.
     pub encoding: Option<Encoding>,
+    /// The FORCE options of CSV.
+    pub forced: Forced,
+}
+
+/// The option HEADER.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Header {
+    /// The first line is a row.
+    Absent,
+    /// It is written, and skipped in input.
+    Present,
+    /// It must have the names of the copied columns.
+    Match,
+}
+
+/// The columns that each FORCE option names, if it is given. An empty list stands for `*`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Forced {
+    /// `FORCE_QUOTE`: every value but NULL is quoted.
+    pub quote: Option<Vec<String>>,
+    /// `FORCE_NOT_NULL`: the null string is a value.
+    pub not_null: Option<Vec<String>>,
+    /// `FORCE_NULL`: the null string is NULL even in quotes.
+    pub null: Option<Vec<String>>,
+}
+
+impl Forced {
+    /// Whether an option applies to a column.
+    pub fn applies(option: Option<&Vec<String>>, column: &str) -> bool {
+        option.is_some_and(|names| names.is_empty() || names.iter().any(|name| name == column))
+    }
+
+    /// The options that are given, with their names.
+    pub(crate) fn options(&self) -> impl Iterator<Item = (&'static str, &Vec<String>)> {
+        let all = [
+            ("FORCE_QUOTE", &self.quote),
+            ("FORCE_NOT_NULL", &self.not_null),
+            ("FORCE_NULL", &self.null),
+        ];
+        all.into_iter().filter_map(|(option, names)| Some((option, names.as_ref()?)))
+    }
+
+    pub(crate) fn option_mut(&mut self, name: &str) -> Option<&mut Option<Vec<String>>> {
+        match name {
+            "force_quote" => Some(&mut self.quote),
+            "force_not_null" => Some(&mut self.not_null),
+            "force_null" => Some(&mut self.null),
+            _ => None,
+        }
+    }
 }
 
 /// How values are written.
@@ -71,12 +123,14 @@ impl Copy {
     /// # Panics
     /// For a COPY that inserts nothing.
     pub fn insert_text(&self, rows: usize) -> String {
-        let CopyWith::Table { name: (schema, table), columns, .. } = &self.with else {
+        let CopyWith::Table { name: (schema, table), columns, filter, .. } = &self.with else {
             panic!("COPY TO inserts nothing");
         };
         let names: Vec<String> = columns.iter().map(|(name, _)| quoted(name)).collect();
         let mut text = format!("INSERT INTO {}.{}", quoted(schema), quoted(table));
-        let _ = write!(text, " ({}) OVERRIDING SYSTEM VALUE VALUES ", names.join(","));
+        let names = names.join(",");
+        let source = if filter.is_some() { "SELECT * FROM (VALUES" } else { "VALUES" };
+        let _ = write!(text, " ({names}) OVERRIDING SYSTEM VALUE {source} ");
         let mut parameter = 0;
         for row in 0..rows {
             text.push_str(if row == 0 { "(" } else { ",(" });
@@ -85,6 +139,9 @@ impl Copy {
                 let _ = write!(text, "{}${parameter}", if column == 0 { "" } else { "," });
             }
             text.push(')');
+        }
+        if let Some(filter) = filter {
+            let _ = write!(text, ") AS {} ({names}) WHERE {filter}", quoted(table));
         }
         text
     }
@@ -105,14 +162,16 @@ mod tests {
             format: CopyFormat::Text,
             delimiter: b'\t',
             null: "\\N".into(),
-            has_header: false,
+            header: Header::Absent,
+            forced: Forced::default(),
             quote: b'"',
             escape: b'"',
             encoding: None,
         };
         let columns = vec![("a".into(), TypeId::INT4), ("b\"c".into(), TypeId::TEXT)];
         let need = Need { of: 0, rights: 0, any: false, by: None };
-        let with = CopyWith::Table { name: ("public".into(), "t".into()), columns, need };
+        let with =
+            CopyWith::Table { name: ("public".into(), "t".into()), columns, need, filter: None };
         let text = Copy { form, with }.insert_text(2);
         let values = "OVERRIDING SYSTEM VALUE VALUES ($1,$2),($3,$4)";
         assert_eq!(text, format!("INSERT INTO \"public\".\"t\" (\"a\",\"b\"\"c\") {values}"));

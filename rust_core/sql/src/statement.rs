@@ -63,6 +63,8 @@ pub struct Prepared {
     pub plan_error: Option<Error>,
     /// Its call of a function that the control plane runs before the query.
     pub cluster_call: Option<Arc<ClusterCall>>,
+    /// The version of the catalog, if any change of it may change the statement.
+    pub catalog_version: Option<u64>,
 }
 
 /// A column of a result, as RowDescription tells it.
@@ -317,6 +319,15 @@ impl Calls {
 /// What works on the session alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Utility {
+    /// SET TRANSACTION SNAPSHOT, with the identifier that `pg_export_snapshot()` has returned.
+    ImportSnapshot(String),
+    /// ENABLE or DISABLE TRIGGER ALL: whether the session's writes to a table check foreign keys.
+    Triggers {
+        /// The table's OID.
+        table: u32,
+        /// ENABLE.
+        are_enabled: bool,
+    },
     /// SET; `None` is DEFAULT.
     Set {
         /// The setting.
@@ -467,6 +478,7 @@ impl Prepared {
             needs: Vec::new(),
             plan_error,
             cluster_call: None,
+            catalog_version: None,
         }
     }
 
@@ -596,6 +608,9 @@ impl Prepared {
             Body::Schema(change @ SchemaChange::CreateTable(_)) if !change.steps().is_empty() => {
                 format!("SELECT {rows}")
             }
+            Body::Schema(SchemaChange::Distribution(_)) if self.columns.is_empty() => {
+                "SECURITY LABEL".into()
+            }
             Body::Schema(SchemaChange::Distribution(_)) => "SELECT 1".into(),
             Body::Schema(change) => change.tag().into(),
             Body::Copy(_) => format!("COPY {rows}"),
@@ -625,7 +640,8 @@ impl Utility {
     /// The command tag.
     pub fn tag(&self) -> &'static str {
         match self {
-            Self::Set { .. } | Self::SetModes { .. } => "SET",
+            Self::Set { .. } | Self::SetModes { .. } | Self::ImportSnapshot(_) => "SET",
+            Self::Triggers { .. } => "ALTER TABLE",
             Self::Show(_) => "SHOW",
             Self::Reset(_) => "RESET",
             Self::Discard(Discard::All) => "DISCARD ALL",

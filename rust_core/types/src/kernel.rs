@@ -130,6 +130,11 @@ impl Draws {
     pub fn news(&self) -> SequenceNews {
         self.sequences.news()
     }
+
+    /// The values drawn, if all that were set aside count as drawn.
+    pub fn news_if_used_up(&self) -> SequenceNews {
+        self.sequences.news_if_used_up()
+    }
 }
 
 impl Default for Draws {

@@ -54,7 +54,7 @@ pub use meter::{Meter, Pace};
 pub use numeric::Numeric;
 pub use registered::{
     Definition, Dictionary, ENUM_IN, EncodedRows, Label, Part, ROLES, Relations, Right, SCHEMAS,
-    Securable, Sizes, TEMPORARY, is_temporary, quoted, with_type_names,
+    Securable, Sizes, TEMPORARY, is_temporary, quoted, support_functions, with_type_names,
 };
 pub use sequences::{
     Notification, SequenceBounds, SequenceNews, SequenceValues, has_used_up_values,

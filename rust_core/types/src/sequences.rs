@@ -92,6 +92,12 @@ impl SequenceNews {
         self.drawn.push((sequence, value));
     }
 
+    /// Only the values drawn, which is what remains of a statement that fails.
+    #[must_use]
+    pub fn only_drawn(self) -> Self {
+        Self { drawn: self.drawn, ..Self::default() }
+    }
+
     /// Adds what came later.
     #[must_use]
     pub fn then(mut self, later: Self) -> Self {
@@ -142,6 +148,15 @@ impl Sequences {
 
     pub fn news(&self) -> SequenceNews {
         self.news.borrow().clone()
+    }
+
+    pub fn news_if_used_up(&self) -> SequenceNews {
+        let mut news = self.news().only_drawn();
+        for values in self.values.borrow().iter().filter(|values| values.left > 0) {
+            let distance = values.increment.wrapping_mul((values.left - 1).cast_signed());
+            news.draw(values.sequence, values.next.wrapping_add(distance));
+        }
+        news
     }
 
     pub fn next_value(&self, sequence: u32) -> Result<i64> {

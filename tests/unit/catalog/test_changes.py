@@ -7,10 +7,12 @@ import pytest
 
 from phantomdb.base.errors import NotSupported, Remark
 from phantomdb.catalog import changes
-from phantomdb.catalog.alter import DuplicateColumn, DuplicateObject, InvalidDefinition
 from phantomdb.catalog.decisions import (
     Decision,
+    DuplicateColumn,
+    DuplicateObject,
     DuplicateTable,
+    InvalidDefinition,
     StillDependedOn,
     UndefinedColumn,
     UndefinedObject,
@@ -108,8 +110,9 @@ def test_a_sequence_goes_with_its_column() -> None:
     assert (sequence.name, sequence.sequence.owner) == ("birds_n_seq", (20_000, 1))
     drop = ["drop", "table", ["birds"], False, False, [20_002]]
     assert decide(drop, table).objects == {20_000: None, 20_002: None}
+    alone = changes.Drop("sequence", ("birds_n_seq",), False, False, (), (sequence,), (table,))  # noqa: FBT003
     with pytest.raises(StillDependedOn, match="cannot drop sequence birds_n_seq"):
-        decide(["drop", "sequence", ["birds_n_seq"], False, False, []], sequence)
+        alone.decide(())
     with pytest.raises(WrongObjectType, match='"birds" is not a sequence'):
         decide(["drop", "sequence", ["birds"], False, False, []], table)
 
@@ -155,7 +158,6 @@ def test_a_table_is_altered_action_by_action() -> None:
         ),
         (["rename_column", "n", "code"], DuplicateColumn, 'column "code" of relation "birds"'),
         (["add_column", ["n", 20, -1, False], None, False], DuplicateColumn, "already exists"),
-        (["drop_column", "n", False, False], NotSupported, "DROP COLUMN of a primary key"),
         (["drop_not_null", "n"], InvalidDefinition, 'column "n" is in a primary key'),
     ],
 )
@@ -188,8 +190,8 @@ def test_constraints_come_and_go_with_their_columns() -> None:
     assert alter(["drop_column", "code", False, False], there=made).checks == ()
     with pytest.raises(UndefinedObject, match='constraint "short" of relation "birds" does not'):
         alter(["drop_constraint", "short", False, False], there=made)
-    with pytest.raises(NotSupported, match="DROP CONSTRAINT of a primary key"):
-        alter(["drop_constraint", "birds_pkey", True, False], there=made)
+    assert alter(["drop_constraint", "birds_pkey", True, False], there=made).primary_key == ()
+    assert alter(["drop_column", "n", False, False], there=made).primary_key == ()
 
 
 def test_a_table_gets_a_name_that_is_free() -> None:

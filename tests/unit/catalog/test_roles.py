@@ -7,8 +7,7 @@ import pytest
 
 from phantomdb.base.errors import InUse
 from phantomdb.catalog import changes
-from phantomdb.catalog.alter import DuplicateObject
-from phantomdb.catalog.decisions import Decision, StillDependedOn
+from phantomdb.catalog.decisions import Decision, DuplicateObject, StillDependedOn
 from phantomdb.catalog.roles.changes import Denied, WrongGrant
 from phantomdb.catalog.roles.descriptor import Attribute, Membership, Role
 

@@ -144,6 +144,15 @@ pub enum Blocker {
 }
 
 impl Job {
+    /// The values that a query has drawn from sequences.
+    pub fn drawn(&self) -> Option<SequenceNews> {
+        match self {
+            Self::Point(job) => Some(job.drawn()),
+            Self::Steps(job) => Some(job.drawn.clone()),
+            _ => None,
+        }
+    }
+
     /// Creates the job for `work`. Returns `None` if the gateway must send the plan first.
     pub fn of(
         context: &mut Context<'_>,

@@ -345,7 +345,7 @@ impl GroupLeader {
         }
         self.release(request);
         let active = self.end(request);
-        context.reply(active.origin, Reply::Failed(error));
+        reply_failed(context, &active, error);
     }
 
     /// Returns a request unexecuted to its gateway, which then looks for the leader.
@@ -395,7 +395,7 @@ impl GroupLeader {
                 };
                 context.reply(origin, end);
             }
-            Err(error) => context.reply(active.origin, Reply::Failed(error)),
+            Err(error) => reply_failed(context, &active, error),
         }
     }
 
@@ -444,4 +444,12 @@ impl GroupLeader {
             }
         }
     }
+}
+
+/// Reports a failure, after the values that the statement has drawn from sequences: `currval` keeps those.
+fn reply_failed(context: &mut Context<'_>, active: &Active, error: Error) {
+    if let Some(drawn) = active.job.drawn().filter(|drawn| !drawn.is_empty()) {
+        context.reply(active.origin, Reply::Sequences(drawn));
+    }
+    context.reply(active.origin, Reply::Failed(error));
 }

@@ -12,7 +12,9 @@ use phantom_sql::catalog::Table;
 use phantom_sql::execute::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_sql::point::{PointPlan, Touched};
 use phantom_sql::statement::Planned;
-use phantom_types::{Datum, Dictionary, Draws, EvalContext, Meter, NO_TYPMOD, format};
+use phantom_types::{
+    Datum, Dictionary, Draws, EvalContext, Meter, NO_TYPMOD, SequenceNews, format,
+};
 
 use super::active::{Answer, Blocker, Job, Stage, Task};
 use super::rows::rows_for;
@@ -143,6 +145,27 @@ impl PointJob {
         self.plan().run(&self.parameters, &self.eval).touches(&self.hidden_keys, self.defers)
     }
 
+    /// Computes the keys inline, or leaves that to a worker if it takes long. A worker also repeats a failure of
+    /// a statement that draws from sequences, since only a request can report the values drawn.
+    fn try_keys(&mut self) -> Result<()> {
+        let draws = (!self.planned.sequences.is_empty()).then(|| self.eval.draws.clone());
+        let touched = self.find_keys();
+        if self.eval.meter.ran_out() || touched.is_err() && draws.is_some() {
+            self.effort = Effort::TooMuchForKeys;
+            if let Some(draws) = draws {
+                self.eval.draws = draws;
+            }
+        } else {
+            self.touched = touched?;
+        }
+        Ok(())
+    }
+
+    /// The values of sequences that the statement uses up, even if it fails.
+    pub fn drawn(&self) -> SequenceNews {
+        self.eval.draws.news_if_used_up()
+    }
+
     /// The size of the new rows that the job holds until they are written.
     pub fn size_bytes(&self) -> usize {
         self.touched.size_bytes()
@@ -256,12 +279,7 @@ pub(super) fn query_job(
         missing_parents: Vec::new(),
         violation: None,
     };
-    let touched = job.find_keys();
-    if job.eval.meter.ran_out() {
-        job.effort = Effort::TooMuchForKeys;
-    } else {
-        job.touched = touched?;
-    }
+    job.try_keys()?;
     Ok(Some(Job::Point(job)))
 }
 

@@ -276,6 +276,13 @@ impl Flows<'_, '_> {
         self.queues.news.push_back((self.job.owner, news));
     }
 
+    /// Reports values of sequences at once: `currval` has them even if the statement fails.
+    fn tell_drawn(&mut self, drawn: phantom_types::SequenceNews) {
+        if !drawn.is_empty() {
+            self.tell(News::Sequences(drawn));
+        }
+    }
+
     fn end(&mut self, news: News) {
         self.job.end = Some(news);
     }

@@ -304,6 +304,7 @@ impl Statement {
                 Ok(())
             }
             Ok(Progress::Done(finished)) => {
+                flows.tell_drawn(stepped.running.drawn());
                 drop(stepped.running);
                 self.computed(finished, flows)
             }
@@ -315,7 +316,10 @@ impl Statement {
             }
             Err(_) if self.may_gather_again() => self.run_again(flows),
             Err(_) if self.is_unfenced => self.run_again(flows),
-            Err(error) => Err(self.conflict_or(error)),
+            Err(error) => {
+                flows.tell_drawn(stepped.running.drawn());
+                Err(self.conflict_or(error))
+            }
         }
     }
 

@@ -10,9 +10,11 @@ use super::expression::location_of;
 use super::operator::{Unresolved, choose};
 use super::polymorphic::resolve;
 use super::recursive::INVALID_RECURSION;
+use super::rows::column;
+use super::scope::Scope;
 use super::select::{order_of, too_many_targets};
 use super::{Binder, builtin, foreign, inner, words};
-use crate::bound::{Aggregate, Expr, ExprKind, Phase, SortKey};
+use crate::bound::{Aggregate, Expr, ExprKind, Phase, Rows, SortKey};
 
 /// The most arguments and sort keys of an aggregate together, as in a select list.
 const OPERANDS_MAX: usize = 1_664;
@@ -25,7 +27,27 @@ impl Binder<'_> {
         shown: &str,
         call: &protobuf::FuncCall,
     ) -> Result<Expr> {
+        if self.outer.is_empty() || self.inside_aggregate {
+            self.check_aggregate_place(call.location)?;
+        }
+        // In a subquery, only the operands tell which query it belongs to.
+        let clause = self.no_aggregates_in.take();
+        let aggregate = self.aggregate_of(name, shown, call);
+        self.no_aggregates_in = clause;
+        let aggregate = aggregate?;
+        if let Some(depth) = self.depth_of(&aggregate) {
+            return self.outer_aggregate(aggregate, depth, call.location);
+        }
         self.check_aggregate_place(call.location)?;
+        self.aggregate_reference(aggregate, call.location)
+    }
+
+    fn aggregate_of(
+        &mut self,
+        name: &str,
+        shown: &str,
+        call: &protobuf::FuncCall,
+    ) -> Result<Aggregate> {
         let (arguments, filter) = self.in_aggregate(|binder| binder.aggregate_operands(call))?;
         let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
         let row = self.aggregate_row(name, shown, &types, call)?;
@@ -41,9 +63,9 @@ impl Binder<'_> {
                 self.comparable(argument.ty, "equality", location)?;
             }
         }
-        self.check_level(coerced.iter().chain(&keys).chain(&filter), call.location)?;
+
         let (procedure, distinct) = (row.oid, call.agg_distinct);
-        let aggregate = Aggregate {
+        Ok(Aggregate {
             procedure,
             arguments: coerced,
             distinct,
@@ -52,8 +74,7 @@ impl Binder<'_> {
             filter,
             ty,
             phase: Phase::Whole,
-        };
-        self.aggregate_reference(aggregate, call.location)
+        })
     }
 
     /// Refuses an aggregate where none may stand.
@@ -218,25 +239,64 @@ impl Binder<'_> {
         }
     }
 
-    /// Refuses an aggregate that reads only columns of queries around this one: it would be theirs.
-    pub(super) fn check_level<'e>(
-        &self,
-        operands: impl Iterator<Item = &'e Expr>,
-        location: i32,
-    ) -> Result<()> {
-        let (mut reads_own, mut reads_others) = (false, false);
-        for operand in operands {
-            operand.any(&mut |expr| {
-                if let ExprKind::Column { relation, .. } = expr.kind {
-                    let is_own = self.scope.relations.contains(&relation);
-                    (reads_own, reads_others) = (reads_own || is_own, reads_others || !is_own);
-                }
-                reads_own
-            });
-        }
-        if reads_others && !reads_own {
-            return Err(self.unsupported(location, "an aggregate of an outer query"));
-        }
-        Ok(())
+    /// The depth of the outer query that an aggregate belongs to: the nearest one whose columns it reads, if it
+    /// reads none of the current query.
+    pub(super) fn depth_of(&self, aggregate: &Aggregate) -> Option<usize> {
+        let reads =
+            |scope: &Scope| reads_any(aggregate, |relation| scope.relations.contains(&relation));
+        self.outer.iter().rposition(|level| reads(&level.scope)).filter(|_| !reads(&self.scope))
     }
+
+    /// Hands an aggregate to an outer query. Until the binder is back there, a column of no relation stands for it.
+    fn outer_aggregate(
+        &mut self,
+        aggregate: Aggregate,
+        depth: usize,
+        location: i32,
+    ) -> Result<Expr> {
+        let refusal = if reads_any(&aggregate, |it| self.outer_aggregates.contains_key(&it)) {
+            Some("aggregate function calls cannot be nested")
+        } else {
+            let message =
+                "aggregate functions are not allowed in FROM clause of their own query level";
+            Some(message).filter(|_| !self.sublink_depths.contains(&depth))
+        };
+        if let Some(message) = refusal {
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        let value = self.at_depth(depth, |binder| {
+            binder.check_aggregate_place(location)?;
+            binder.aggregate_reference(aggregate, location)
+        })?;
+        let relation = self
+            .derived("", Rows::Values(Vec::new()), vec![column("?column?", value.ty, NO_TYPMOD)])
+            .relation;
+        let inside = Expr { kind: ExprKind::Column { relation, attnum: 1 }, ..value.clone() };
+        self.outer_aggregates.insert(relation, (depth, value));
+        Ok(inside)
+    }
+
+    /// Lets a subquery of the current query receive the aggregates that it has handed out.
+    pub(super) fn pass_aggregates(&self, expr: &mut Expr) {
+        if self.outer_aggregates.is_empty() {
+            return;
+        }
+        if let ExprKind::Column { relation, .. } = expr.kind
+            && let Some((depth, value)) = self.outer_aggregates.get(&relation)
+            && *depth == self.outer.len()
+        {
+            *expr = value.clone();
+        }
+        expr.for_each_operand_mut(&mut |operand| self.pass_aggregates(operand));
+    }
+}
+
+/// Whether an aggregate reads a column of a relation that `is_meant`.
+fn reads_any(aggregate: &Aggregate, is_meant: impl Fn(u16) -> bool) -> bool {
+    let mut is_read = |it: &Expr| match it.kind {
+        ExprKind::Column { relation, .. } => is_meant(relation),
+        _ => false,
+    };
+    let mut operands = aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
+    operands.any(|operand| operand.any(&mut is_read))
 }

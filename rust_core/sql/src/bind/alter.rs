@@ -19,7 +19,7 @@ use crate::execute::scalar::{NoColumns, Scope};
 use crate::schema::{
     Action, AlterTable, EnumerationAction, Kind, SchemaChange, TableName, Truncate, object_name,
 };
-use crate::statement::Body;
+use crate::statement::{Body, Utility};
 
 /// A column that comes to a table, what older rows have in it, what is said of it beside, and the sequence that
 /// it draws from.
@@ -35,7 +35,42 @@ pub(super) fn altered_kind(said: ObjectType) -> Option<Kind> {
     }
 }
 
+/// Whether a statement only enables or disables all triggers of a table, or those of users.
+pub(super) fn is_of_triggers(alter: &protobuf::AlterTableStmt) -> bool {
+    use AlterTableType::{AtDisableTrigAll, AtDisableTrigUser, AtEnableTrigAll, AtEnableTrigUser};
+    let switches = [AtDisableTrigAll, AtDisableTrigUser, AtEnableTrigAll, AtEnableTrigUser];
+    alter.cmds.iter().all(|command| match inner(Some(command)) {
+        Some(Node::AlterTableCmd(command)) => switches.contains(&command.subtype()),
+        _ => false,
+    })
+}
+
 impl Binder<'_> {
+    /// ENABLE and DISABLE TRIGGER. Only foreign keys have triggers, so USER changes nothing.
+    pub(super) fn switch_triggers(&mut self, alter: &protobuf::AlterTableStmt) -> Result<Body> {
+        let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
+        let nothing = Body::Utility(Utility::Maintain("ALTER TABLE"));
+        self.of_the_moment = true;
+        let table = match self.look_up(range) {
+            Err(error) if alter.missing_ok && error.sqlstate == sqlstate::UNDEFINED_TABLE => {
+                return Ok(nothing);
+            }
+            found => found.map_err(|error| error.with_position(0))?,
+        };
+        let are_enabled = alter.cmds.iter().rev().find_map(|command| match inner(Some(command))? {
+            Node::AlterTableCmd(it) if it.subtype() == AlterTableType::AtEnableTrigAll => {
+                Some(true)
+            }
+            Node::AlterTableCmd(it) if it.subtype() == AlterTableType::AtDisableTrigAll => {
+                Some(false)
+            }
+            _ => None,
+        });
+        Ok(are_enabled.map_or(nothing, |are_enabled| {
+            Body::Utility(Utility::Triggers { table: table.oid, are_enabled })
+        }))
+    }
+
     pub(super) fn alter_table(&mut self, alter: &protobuf::AlterTableStmt) -> Result<Body> {
         let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
         let Some(said) = altered_kind(alter.objtype()) else {
@@ -45,9 +80,14 @@ impl Binder<'_> {
         let name = self.changed_name(range)?;
         self.check_kind(&name, said)?;
         let mut actions = Vec::with_capacity(alter.cmds.len());
-        let mut checks = Vec::new();
+        let (mut checks, mut steps) = (Vec::new(), Vec::new());
         for command in &alter.cmds {
             match inner(Some(command)) {
+                Some(Node::AlterTableCmd(command))
+                    if command.subtype() == AlterTableType::AtSetIdentity =>
+                {
+                    actions.push(self.set_identity(command, &name, &mut steps)?);
+                }
                 Some(Node::AlterTableCmd(command)) => {
                     actions.extend(self.actions(command, (&name, &actions), &mut checks)?);
                 }
@@ -56,8 +96,9 @@ impl Binder<'_> {
         }
         let bound = self.context.catalog.table(&name.0, &name.1).cloned();
         let if_exists = alter.missing_ok;
-        let mut steps = self.rekeying(&name, &actions);
-        steps.extend(self.retyping(&name, &mut actions)?);
+        // As in PostgreSQL, constraints are dropped first, wherever the statement says so.
+        actions.sort_by_key(|action| !matches!(action, Action::DropConstraint { .. }));
+        steps.extend(self.rewriting(&name, &mut actions)?);
         steps.extend(self.filling(&name, &actions));
         steps.extend(validating(bound.as_ref(), &actions));
         steps.extend(self.add_checks(&name, &mut actions, (&checks, if_exists))?);
@@ -100,7 +141,7 @@ impl Binder<'_> {
         }
         let is_column = rename.rename_type() == ObjectType::ObjectColumn;
         let of = if is_column { rename.relation_type() } else { rename.rename_type() };
-        let said = altered_kind(of).filter(|said| !is_column || *said == Kind::Table);
+        let said = altered_kind(of);
         let (Some(range), Some(said)) = (&rename.relation, said) else {
             let kind = words::object(rename.rename_type());
             return Err(Error::unsupported(format!("ALTER {kind} .. RENAME")));
@@ -178,7 +219,7 @@ impl Binder<'_> {
                 let drawn = sequence.map(|(identity, sequence)| {
                     let column = column.name.clone();
                     let name = object_name(&of.1, &column, "seq");
-                    Action::AddIdentity { column, identity, name, sequence }
+                    Action::AddIdentity { column, identity, name, sequence, fills_rows: true }
                 });
                 let indexes = found.keys.into_iter().map(|key| {
                     if key.is_primary {
@@ -235,11 +276,16 @@ impl Binder<'_> {
                 Some(Node::List(list)),
             ) => table_options::actions(&list.items, kind == AlterTableType::AtSetRelOptions),
             (AlterTableType::AtSetLogged | AlterTableType::AtSetUnLogged, _) => Ok(Vec::new()),
-            _ => Ok(vec![self.action(command, of)?]),
+            _ => Ok(vec![self.action(command, of, before)?]),
         }
     }
 
-    fn action(&mut self, command: &protobuf::AlterTableCmd, of: &TableName) -> Result<Action> {
+    fn action(
+        &mut self,
+        command: &protobuf::AlterTableCmd,
+        of: &TableName,
+        before: &[Action],
+    ) -> Result<Action> {
         let name = || command.name.clone();
         Ok(match command.subtype() {
             AlterTableType::AtDropColumn => {
@@ -249,7 +295,9 @@ impl Binder<'_> {
             AlterTableType::AtColumnDefault => {
                 let table = self.context.catalog.table(&of.0, &of.1);
                 let column = table.and_then(|table| {
-                    table.attnum(&command.name).and_then(|attnum| table.column(attnum)).cloned()
+                    columns_after(table, before)
+                        .into_iter()
+                        .find(|it| it.name == command.name && !it.is_dropped)
                 });
                 if let (Some(value), Some(column)) = (inner(command.def.as_deref()), &column)
                     && let Some(sequence) = self.own_sequence(value, column, of)?
@@ -264,6 +312,9 @@ impl Binder<'_> {
                     _ => None,
                 };
                 Action::SetDefault(name(), default)
+            }
+            AlterTableType::AtDropIdentity => {
+                Action::DropIdentity { column: name(), if_exists: command.missing_ok }
             }
             AlterTableType::AtDropNotNull => Action::DropNotNull(name()),
             AlterTableType::AtSetNotNull => Action::SetNotNull(name()),

@@ -12,7 +12,7 @@ use super::{Binder, inner, words};
 use crate::bound::{Expr, ExprKind};
 
 /// Procedures that the grammar has signs for and PostgreSQL no name.
-const OF_ELEMENTS: u32 = 9020;
+pub(super) const OF_ELEMENTS: u32 = 9020;
 const OF_ARRAYS: u32 = 9021;
 const SUBSCRIPT: u32 = 9022;
 const SLICE: u32 = 9023;
@@ -85,37 +85,62 @@ impl Binder<'_> {
             indices.push(&**index);
         }
         if whole.ty == TypeId::JSONB {
-            return Err(self.unsupported(location_of(base), "a subscript of jsonb"));
+            return self.jsonb_subscripts(whole, &indices);
         }
         if let (TypeId::NAME, [index]) = (whole.ty, indices.as_slice())
             && !index.is_slice
         {
             return self.letter(whole, index.uidx.as_deref());
         }
-        let Some(element) = whole.ty.element() else {
+        let element = self.subscripted_element(whole.ty, indices.len(), location_of(base))?;
+        let (typmod, place) = (whole.typmod, self.array_subscripts(&indices)?);
+        if !indices.iter().any(|index| index.is_slice) {
+            return Ok(Expr {
+                kind: ExprKind::Call(SUBSCRIPT, [vec![whole], place].concat()),
+                ty: element,
+                typmod,
+            });
+        }
+        let array = element.array().expect("it was found in one");
+        let whole = self.coerce(whole, array, typmod, Context::Implicit, location_of(base))?;
+        Ok(Expr { kind: ExprKind::Call(SLICE, [vec![whole], place].concat()), ty: array, typmod })
+    }
+
+    /// The element type of an array that gets `count` subscripts.
+    ///
+    /// # Errors
+    /// `42804` for another type, `54000` for too many subscripts.
+    pub(super) fn subscripted_element(
+        &self,
+        ty: TypeId,
+        count: usize,
+        location: i32,
+    ) -> Result<TypeId> {
+        let Some(element) = ty.element() else {
             let message = format!(
                 "cannot subscript type {} because it does not support subscripting",
-                self.called(whole.ty)
+                self.called(ty)
             );
-            return Err(self.error(sqlstate::DATATYPE_MISMATCH, location_of(base), message));
+            return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         };
-        if indices.len() > DIMENSIONS_MAX {
-            let count = indices.len();
+        if count > DIMENSIONS_MAX {
             let message = format!(
                 "number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
             );
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        let typmod = whole.typmod;
+        Ok(element)
+    }
+
+    /// The arguments that say which part of an array is meant: the subscripts of an element; or, for a slice, a bit
+    /// for each end that is given, and then all ends.
+    pub(super) fn array_subscripts(
+        &mut self,
+        indices: &[&protobuf::AIndices],
+    ) -> Result<Vec<Expr>> {
         if !indices.iter().any(|index| index.is_slice) {
-            let mut of = vec![whole];
-            for index in indices {
-                of.push(self.subscript(index.uidx.as_deref())?);
-            }
-            return Ok(Expr { kind: ExprKind::Call(SUBSCRIPT, of), ty: element, typmod });
+            return indices.iter().map(|index| self.subscript(index.uidx.as_deref())).collect();
         }
-        let array = element.array().expect("it was found in one");
-        let whole = self.coerce(whole, array, typmod, Context::Implicit, location_of(base))?;
         let mut ends = Vec::with_capacity(indices.len() * 2);
         for index in indices {
             // Beside slices a subscript alone is the end of one.
@@ -129,9 +154,9 @@ impl Binder<'_> {
         }
         let given = ends.iter().rev().fold(0, |bits, end| bits << 1 | i32::from(end.is_some()));
         let absent = || Expr::constant(Datum::Int4(0), TypeId::INT4);
-        let mut of = vec![whole, Expr::constant(Datum::Int4(given), TypeId::INT4)];
+        let mut of = vec![Expr::constant(Datum::Int4(given), TypeId::INT4)];
         of.extend(ends.into_iter().map(|end| end.unwrap_or_else(absent)));
-        Ok(Expr { kind: ExprKind::Call(SLICE, of), ty: array, typmod })
+        Ok(of)
     }
 
     /// `name[i]`: a letter of it, counted from 0.

@@ -57,7 +57,13 @@ impl Binder<'_> {
             values.push((target, self.assigned(value, "UPDATE")?));
         }
         let mut assignments: Vec<(u16, Expr)> = Vec::with_capacity(values.len());
+        let whole = values.iter().filter(|(target, _)| target.indirection.is_empty());
+        let whole: Vec<&str> = whole.map(|(target, _)| target.name.as_str()).collect();
         for (target, value) in values {
+            if !target.indirection.is_empty() {
+                self.assign_part((target, value), (table, &whole), &mut assignments)?;
+                continue;
+            }
             let attnum = self.target_column(target, table)?;
             let column = table.column(attnum).expect("it was just found");
             if column.generated.is_some() && value.is_some() {

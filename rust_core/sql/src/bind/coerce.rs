@@ -14,7 +14,7 @@ use super::enumeration::is_kept;
 use super::names::qualified;
 use super::{Binder, foreign, inner, strings_of};
 use crate::bound::{Expr, ExprKind};
-use crate::catalog::FIRST_USER_OID;
+use crate::catalog::{FIRST_USER_OID, ViewTable};
 
 /// What casts each element of an array, and what applies a modifier to each.
 const ARRAY_CAST: u32 = 9024;
@@ -187,7 +187,10 @@ impl Binder<'_> {
         }
         if ty.enumeration().is_some() {
             let label = self.label(ty, &text, false);
-            return self.at(location, label);
+            return self.at(location, label).inspect(|label| self.note_labels(location, label));
+        }
+        if let Some(value) = self.literal_in_view(ty, &text, location) {
+            return Ok(value);
         }
         let parsed = format::read_literal(ty, typmod, &text, self.context.eval);
         let (datum, of_the_moment) = self.at(location, parsed)?;
@@ -200,6 +203,9 @@ impl Binder<'_> {
             self.named.push(oid);
             if ty == TypeId::REGCLASS {
                 self.relation_literals.insert(location, oid);
+                if self.views.is_empty() {
+                    self.read.push(ViewTable::of_literal(&text, oid));
+                }
             }
         }
         Ok(Expr::constant(datum, ty))
@@ -274,7 +280,8 @@ impl Binder<'_> {
     pub(super) fn type_name(&mut self, name: &protobuf::TypeName) -> Result<(TypeId, i32)> {
         let words = strings_of(&name.names);
         let (schema, word) = qualified(&words, self.database())?;
-        if let Some(schema) = schema.filter(|_| !is_kept(name)) {
+        // A view keeps its types when their schema is renamed.
+        if let Some(schema) = schema.filter(|_| !is_kept(name) && self.views.is_empty()) {
             self.at(name.location, self.check_schema(schema))?;
         }
         let in_catalog = matches!(schema, None | Some("pg_catalog"));
@@ -288,7 +295,9 @@ impl Binder<'_> {
             found = TypeId::of_extension(word);
         }
         let is_foreign = in_catalog && foreign::is_foreign_type(word)
-            || foreign::is_system_relation(schema.unwrap_or("pg_catalog"), word);
+            || foreign::is_system_relation(schema.unwrap_or("pg_catalog"), word)
+// The type of a table's rows.
+|| found.is_none() && self.relation(schema.unwrap_or_default(), word).is_some_and(|it| it.sequence.is_none());
         let is_array = !name.array_bounds.is_empty() && !name.pct_type && !name.setof;
         if is_array
             && let Some(element) = found

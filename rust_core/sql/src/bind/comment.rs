@@ -97,7 +97,7 @@ impl Binder<'_> {
         })
     }
 
-    fn commented(&self, names: &[&str]) -> Result<Arc<Table>> {
+    pub(super) fn commented(&self, names: &[&str]) -> Result<Arc<Table>> {
         self.found(names, |schema, name| self.context.catalog.table(schema, name).cloned())
     }
 
@@ -124,5 +124,7 @@ fn constraint_named(table: &Table, name: &str) -> Option<u32> {
     }
     let checks = table.checks.iter().map(|check| (&check.name, check.oid));
     let keys = table.foreign_keys.iter().map(|key| (&key.name, key.oid));
-    checks.chain(keys).find(|(known, _)| *known == name).map(|(_, oid)| oid)
+    let unique = table.indexes.iter().filter(|index| index.is_constraint);
+    let unique = unique.map(|index| (&index.name, constraint_of(index.oid)));
+    checks.chain(keys).chain(unique).find(|(known, _)| *known == name).map(|(_, oid)| oid)
 }

@@ -22,13 +22,16 @@ impl Binder<'_> {
         let other = match sides {
             [other, null] | [null, other] if is_null(null) => other,
             _ => {
+                if let Some(distinct) = self.distinct_rows(expr)? {
+                    return Ok(if negated { not(distinct) } else { distinct });
+                }
                 let (equal, left, right) = self.equality(expr)?;
                 let distinct = ExprKind::Distinct(equal, Box::new(left), Box::new(right));
                 let distinct = Expr::condition(distinct);
                 return Ok(if negated { not(distinct) } else { distinct });
             }
         };
-        let value = self.child(other)?;
+        let value = self.presence_of_row(inner(other))?.map_or_else(|| self.child(other), Ok)?;
         let is_null = is_null_test(value);
         Ok(if negated { is_null } else { not(is_null) })
     }
@@ -40,7 +43,12 @@ impl Binder<'_> {
         self.equal(left, right, expr.location)
     }
 
-    fn equal(&mut self, left: Expr, right: Expr, location: i32) -> Result<(u32, Expr, Expr)> {
+    pub(super) fn equal(
+        &mut self,
+        left: Expr,
+        right: Expr,
+        location: i32,
+    ) -> Result<(u32, Expr, Expr)> {
         let bound = self.resolve_binary("=", left, right, location)?;
         Ok((bound.procedure, bound.left, bound.right))
     }

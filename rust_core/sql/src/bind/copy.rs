@@ -3,11 +3,16 @@
 use pg_query::DeparseOptions;
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::Right;
+use phantom_types::{Right, TypeId};
 
-use super::{Binder, inner, string_of, words};
-use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, quoted};
+use super::default::text_of;
+use super::expression::location_of;
+use super::{Binder, inner, string_of, strings_of, words};
+use crate::bound::ExprKind;
+use crate::catalog::Table;
+use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header, quoted};
 use crate::needs::Need;
 use crate::settings::Encoding;
 use crate::statement::Body;
@@ -22,10 +27,52 @@ struct Options {
     format: Option<CopyFormat>,
     delimiter: Option<String>,
     null: Option<String>,
-    has_header: Option<bool>,
+    header: Option<Header>,
     quote: Option<String>,
     escape: Option<String>,
     encoding: Option<Encoding>,
+
+    forced: Forced,
+}
+
+/// Refuses options that do not fit the format or the direction.
+fn check_direction(form: &CopyForm, is_from: bool) -> Result<()> {
+    let refused = |message: String| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    for (option, _) in form.forced.options() {
+        let (words, is_of_input) =
+            (option.to_lowercase().replace('_', " "), option != "FORCE_QUOTE");
+        if form.format != CopyFormat::Csv {
+            return refused(format!("COPY {words} available only in CSV mode"));
+        }
+        if is_of_input != is_from {
+            return refused(format!(
+                "COPY {words} only available using COPY {}",
+                if is_of_input { "FROM" } else { "TO" }
+            ));
+        }
+    }
+    if form.header == Header::Match && !is_from {
+        return refused("cannot use \"match\" with HEADER in COPY TO".to_owned());
+    }
+    Ok(())
+}
+
+/// Refuses a FORCE option that names a column which is not copied.
+fn check_forced(forced: &Forced, table: &Table, copied: &[(String, TypeId)]) -> Result<()> {
+    for (option, names) in forced.options() {
+        let Some(name) = names.iter().find(|name| copied.iter().all(|(it, _)| it != *name)) else {
+            continue;
+        };
+        return Err(if table.attnum(name).is_some() {
+            let message = format!("{option} column \"{name}\" not referenced by COPY");
+            Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message)
+        } else {
+            let message =
+                format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
+            Error::new(sqlstate::UNDEFINED_COLUMN, message)
+        });
+    }
+    Ok(())
 }
 
 impl Binder<'_> {
@@ -38,10 +85,8 @@ impl Binder<'_> {
                  anyone.",
             ));
         }
-        if copy.where_clause.is_some() {
-            return Err(Error::unsupported("COPY .. WHERE"));
-        }
         let form = self.copy_form(&copy.options)?;
+        check_direction(&form, copy.is_from)?;
         let with = match (&copy.relation, inner(copy.query.as_deref())) {
             (Some(range), _) => {
                 let table = self.look_up(range)?;
@@ -68,11 +113,15 @@ impl Binder<'_> {
                     let there = table.columns.iter().filter(|column| column.is_writable());
                     columns.extend(there.map(|column| (column.name.clone(), column.ty)));
                 }
+                check_forced(&form.forced, &table, &columns)?;
                 let name = (table.schema.clone(), table.name.clone());
                 if copy.is_from {
+                    let filter = inner(copy.where_clause.as_deref());
+                    let filter =
+                        filter.map(|it| self.copy_filter(it, &table, &columns)).transpose()?;
                     let need =
                         Need { of: table.oid, rights: Right::Insert as u16, any: false, by: None };
-                    CopyWith::Table { name, columns, need }
+                    CopyWith::Table { name, columns, need, filter }
                 } else {
                     let columns: Vec<_> = columns.iter().map(|(name, _)| quoted(name)).collect();
                     let (columns, from) = (columns.join(","), (quoted(&name.0), quoted(&name.1)));
@@ -92,7 +141,32 @@ impl Binder<'_> {
                 return Err(Error::unsupported(what));
             }
         };
-        Ok(Body::Copy(phantom_base::sync::Arc::new(Copy { form, with })))
+        Ok(Body::Copy(Arc::new(Copy { form, with })))
+    }
+
+    /// The text of the WHERE of COPY FROM, which filters the rows before they get their defaults.
+    fn copy_filter(
+        &mut self,
+        node: &Node,
+        table: &Arc<Table>,
+        copied: &[(String, TypeId)],
+    ) -> Result<String> {
+        let bound = self.over_table(table, |binder| {
+            binder.condition(node, "WHERE", "COPY FROM WHERE conditions")
+        })?;
+        if bound.has_subquery() {
+            let message = "cannot use subquery in COPY FROM WHERE condition";
+            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location_of(node), message));
+        }
+        let is_copied = |attnum| copied.iter().any(|(name, _)| table.attnum(name) == Some(attnum));
+        if bound
+            .any(&mut |it| matches!(it.kind, ExprKind::Column { attnum, .. } if !is_copied(attnum)))
+        {
+            return Err(
+                self.unsupported(location_of(node), "COPY .. WHERE on a column that is not copied")
+            );
+        }
+        text_of(node)
     }
 
     fn copy_form(&self, options: &[protobuf::Node]) -> Result<CopyForm> {
@@ -110,7 +184,7 @@ impl Binder<'_> {
             let absent = match &said {
                 Options { delimiter: Some(_), .. } => "DELIMITER",
                 Options { null: Some(_), .. } => "NULL",
-                Options { has_header: Some(true), .. } => "HEADER",
+                Options { header: Some(Header::Present | Header::Match), .. } => "HEADER",
                 _ => "",
             };
             if !absent.is_empty() {
@@ -146,12 +220,29 @@ impl Binder<'_> {
         if is_csv && delimiter == quote {
             return Err(invalid("COPY delimiter and quote must be different"));
         }
-        let has_header = said.has_header.unwrap_or(false);
-        Ok(CopyForm { format, delimiter, null, has_header, quote, escape, encoding: said.encoding })
+        let (header, encoding, forced) =
+            (said.header.unwrap_or(Header::Absent), said.encoding, said.forced);
+        Ok(CopyForm { format, delimiter, null, header, quote, escape, encoding, forced })
     }
 
     /// Takes an option; whether it was not said before.
     fn copy_option(&self, option: &protobuf::DefElem, said: &mut Options) -> Result<bool> {
+        if let Some(forced) = said.forced.option_mut(&option.defname) {
+            let names = match inner(option.arg.as_deref()) {
+                Some(Node::List(list)) => {
+                    strings_of(&list.items).into_iter().map(str::to_owned).collect()
+                }
+                Some(Node::AStar(_)) => Vec::new(),
+                _ => {
+                    let message = format!(
+                        "argument to option \"{}\" must be a list of column names",
+                        option.defname
+                    );
+                    return Err(self.located(option.location, invalid(&message)));
+                }
+            };
+            return Ok(forced.replace(names).is_none());
+        }
         let text = match inner(option.arg.as_deref()) {
             None => None,
             Some(Node::String(text)) => Some(text.sval.clone()),
@@ -179,13 +270,13 @@ impl Binder<'_> {
             "quote" => said.quote.replace(given).is_none(),
             "escape" => said.escape.replace(given).is_none(),
             "header" => {
-                let has_header = match text.map(|text| text.to_lowercase()).as_deref() {
-                    None | Some("true" | "on" | "1") => true,
-                    Some("false" | "off" | "0") => false,
-                    Some("match") => return Err(Error::unsupported("COPY .. HEADER MATCH")),
+                let header = match text.map(|text| text.to_lowercase()).as_deref() {
+                    None | Some("true" | "on" | "1") => Header::Present,
+                    Some("false" | "off" | "0") => Header::Absent,
+                    Some("match") => Header::Match,
                     Some(_) => return Err(invalid("header requires a Boolean value or \"match\"")),
                 };
-                said.has_header.replace(has_header).is_none()
+                said.header.replace(header).is_none()
             }
             // Rows are not frozen here, and nobody can tell.
             "freeze" => true,

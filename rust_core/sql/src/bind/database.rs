@@ -71,6 +71,7 @@ impl Binder<'_> {
                 "encoding" => ["utf8", "utf-8", "unicode", "6"].contains(&&*word.to_lowercase()),
                 "lc_collate" | "locale" => matches!(word.as_str(), "C" | "POSIX" | "C.UTF-8"),
                 "lc_ctype" => matches!(word.as_str(), "C" | "C.UTF-8" | "C.utf8"),
+                "locale_provider" => word == "libc",
                 "strategy" | "tablespace" | "oid" => true,
                 "connection_limit" => word == "-1",
                 "is_template" => word == "false",

@@ -27,6 +27,7 @@ impl Binder<'_> {
         let range = create.relation.as_ref().expect("CREATE TABLE names a table");
         refuse_absent_options(create)?;
         let schema = self.creation_schema(range)?;
+        self.creating = Some((schema.clone(), range.relname.clone()));
         let on_commit = on_commit(create.oncommit(), &schema)?;
         let (prefixes, search_mapping) = table_options::of_new_table(&create.options)?;
         let mut table = CreateTable {
@@ -165,7 +166,7 @@ impl Binder<'_> {
         Ok(NewForeignKey {
             name: constraint.conname.clone(),
             columns,
-            parent: self.changed_name(range)?,
+            parent: self.parent_name(range)?,
             parent_columns: names(&constraint.pk_attrs),
             on_delete: action(&constraint.fk_del_action),
             on_update: action(&constraint.fk_upd_action),

@@ -39,7 +39,9 @@ impl Binder<'_> {
         if let Some(view) = self.views.last().and_then(|table| table.view.as_ref()) {
             let is_it = |it: &&ViewType| schema == Some(&*it.schema) && it.name == name;
             if let Some(seen) = view.types.iter().find(is_it) {
-                return Some(TypeId(seen.oid));
+                let ty = TypeId(seen.oid);
+                self.note(|notes| notes.types.extend([(location, ty)]));
+                return Some(ty);
             }
         }
         let found = match schema {
@@ -237,7 +239,15 @@ impl Binder<'_> {
                 let message = format!("cannot drop type {what} because {by}");
                 Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
             };
-            names.push(match self.changed(&words)? {
+            let found = match (self.changed(&words), words.as_slice()) {
+                (Err(error), [.., schema, name])
+                    if drop.missing_ok && error.sqlstate == sqlstate::INVALID_SCHEMA_NAME =>
+                {
+                    Found::Named((((*schema).to_owned(), (*name).to_owned()), words.join(".")))
+                }
+                (found, _) => found?,
+            };
+            names.push(match found {
                 Found::Named(name) => name,
                 Found::Systems(ty) => {
                     let by = "it is required by the database system";

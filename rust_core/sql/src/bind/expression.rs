@@ -53,7 +53,12 @@ impl Binder<'_> {
                 Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, link.location, message))
             }
             Node::SubLink(link) => {
-                self.not_recursive(("a subquery", true), |binder| binder.sublink(link))
+                self.sublink_depths.push(self.outer.len());
+                let bound = self.not_recursive(("a subquery", true), |binder| binder.sublink(link));
+                self.sublink_depths.pop();
+                let mut bound = bound?;
+                self.pass_aggregates(&mut bound);
+                Ok(bound)
             }
             Node::AArrayExpr(array) => self.array(array, None),
             Node::AIndirection(indirection) => self.subscripts(indirection),

@@ -88,6 +88,9 @@ impl Binder<'_> {
                 self.listed_call(call, Some(at)).map(Some)
             }
             Some(Node::ColumnRef(column)) => {
+                if let Some(value) = self.field_of_row(of, field)? {
+                    return Ok(Some(value));
+                }
                 let mut column = column.clone();
                 let last = column.fields.pop();
                 let Some(row) = last.as_ref().and_then(string_of) else { return Ok(None) };

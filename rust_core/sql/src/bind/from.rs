@@ -9,7 +9,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::coerce::Context;
 use super::nested::rename;
 use super::rows::looks_back;
-use super::scope::{Range, Scope, Visible};
+use super::scope::{Range, RangeColumn, Scope, Visible};
 use super::{Binder, inner, string_of, words};
 use crate::bound::{Expr, ExprKind, JoinKind, JoinTree, Relation};
 use crate::catalog::Table;
@@ -39,7 +39,7 @@ impl Binder<'_> {
     }
 
     fn bind_from_item(&mut self, node: Option<&Node>) -> Result<(JoinTree, Scope)> {
-        let (tree, scope) = match node {
+        let (tree, mut scope) = match node {
             Some(Node::RangeVar(range)) => {
                 if let Some(common) = self.range_common(range)? {
                     common
@@ -63,8 +63,33 @@ impl Binder<'_> {
             Some(Node::JoinExpr(join)) => return self.join(join),
             absent => return Err(Error::unsupported(words::of(absent))),
         };
+        let range = if let Some(Node::RangeVar(range)) = node { Some(range) } else { None };
+        if let Some(range) = range {
+            self.complete_item(range, &tree, &mut scope)?;
+        }
+        self.note_item(range, &scope);
         self.beside.extend(scope.items.iter().map(|item| item.name.clone()));
         Ok((tree, scope))
+    }
+
+    /// Gives the item of a named relation its schema, and the values that only a query can find.
+    fn complete_item(
+        &mut self,
+        range: &protobuf::RangeVar,
+        tree: &JoinTree,
+        scope: &mut Scope,
+    ) -> Result<()> {
+        if let JoinTree::Relation(_) = tree {
+            return self.show_last_values(scope);
+        }
+        let is_common =
+            range.schemaname.is_empty() && self.common.iter().any(|it| it.name == range.relname);
+        if let (None, false, Some(item)) = (&range.alias, is_common, scope.items.first_mut()) {
+            let found = self.relation(&range.schemaname, &range.relname);
+            item.schema =
+                Some(found.map_or_else(|| "pg_catalog".to_owned(), |it| it.schema.clone()));
+        }
+        Ok(())
     }
 
     /// Looks a table up and adds it to the range table.
@@ -147,14 +172,15 @@ impl Binder<'_> {
         let relation = u16::try_from(self.relations.len() - 1).expect("bounded by RELATIONS_MAX");
         let alias = range.alias.as_ref();
         let name = alias.map_or(&range.relname, |alias| &alias.aliasname);
-        let mut shown = Range::of_table(name, table);
-        let has_gaps = shown.table.iter().any(|table| table.columns.iter().any(|it| it.is_dropped));
-        if has_gaps && alias.is_some_and(|alias| !alias.colnames.is_empty()) {
-            let what = "names for the columns of a table that has lost some";
-            return Err(self.unsupported(range.location, what));
-        }
-        if let Some(alias) = alias {
-            rename(&mut shown.columns, &alias.colnames, ("table", &alias.aliasname))?;
+        let mut shown = Range::of_table(name, Arc::clone(&table));
+        if let Some(alias) = alias.filter(|alias| !alias.colnames.is_empty()) {
+            let columns = (1..)
+                .zip(&mut shown.columns)
+                .filter(|(attnum, _)| self.takes_alias(&table, *attnum));
+            let columns: Vec<&mut RangeColumn> = columns.map(|(_, column)| column).collect();
+            let mut renamed: Vec<RangeColumn> = columns.iter().map(|it| (**it).clone()).collect();
+            rename(&mut renamed, &alias.colnames, ("table", &alias.aliasname))?;
+            columns.into_iter().zip(renamed).for_each(|(column, new)| *column = new);
         }
         let scope = Scope::of(relation, &shown, alias.is_some());
         self.ranges.insert(relation, shown);
@@ -182,13 +208,15 @@ impl Binder<'_> {
         if kind != JoinKind::Inner {
             self.check_looking_back(join.jointype(), &left, &right)?;
         }
+        let lacking = if is_right { &left_scope } else { &right_scope }.relations.clone();
         let merged = if join.is_natural {
             let names = left_scope.visible.iter().map(|visible| visible.name.clone());
             names.filter(|name| right_scope.visible.iter().any(|v| v.name == *name)).collect()
         } else {
             join.using_clause.iter().filter_map(string_of).map(str::to_owned).collect::<Vec<_>>()
         };
-        let (on, scope) = if merged.is_empty() {
+        self.note(|notes| notes.fixed_names.extend(merged.iter().cloned()));
+        let (on, mut scope) = if merged.is_empty() {
             let scope = left_scope.beside(right_scope)?;
             match inner(join.quals.as_deref()) {
                 None => (None, scope),
@@ -197,6 +225,9 @@ impl Binder<'_> {
         } else {
             self.merge(join.jointype(), &merged, (left_scope, right_scope))?
         };
+        if kind == JoinKind::Left {
+            scope.find_witnesses(on.as_ref(), &lacking);
+        }
         // A right join is a left one with its sides exchanged; the scope has their order.
         let (left, right) = if is_right { (right, left) } else { (left, right) };
         let tree = JoinTree::Join { kind, left: Box::new(left), right: Box::new(right), on };

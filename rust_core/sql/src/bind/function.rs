@@ -48,7 +48,7 @@ impl Binder<'_> {
             }
         };
         self.at(call.location, super::citus::refuse_misplaced(&name))?;
-        if call.func_variadic {
+        if call.func_variadic && !super::subscripts::takes_keys(&name) {
             return Err(self.unsupported(call.location, "a VARIADIC argument"));
         }
         if call.agg_within_group || is_percentile(&name) {
@@ -73,7 +73,10 @@ impl Binder<'_> {
         {
             return Ok(object);
         }
-        let arguments = self.arguments(&name, call)?;
+        let mut arguments = self.arguments(&name, call)?;
+        if !call.func_variadic {
+            arguments = self.pack_keys(&name, arguments, call.location)?;
+        }
         if is_aggregating {
             // Whether there is such a function comes first; an aggregate may be absent here.
             self.call_by_name(&words, arguments, call.location)?;

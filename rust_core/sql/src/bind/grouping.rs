@@ -142,6 +142,7 @@ impl Binder<'_> {
         let range = self.ranges.get(&relation).expect("it is in the scope");
         let column = range.column(relation, attnum);
         if keys.determined.contains(&relation) {
+            self.note(|notes| notes.grouping_keys.extend(range.table.as_ref().map(|it| it.oid)));
             keys.exprs.push(column.clone());
             return key_reference(keys.exprs.len() - 1, &column);
         }

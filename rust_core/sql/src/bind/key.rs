@@ -1,17 +1,16 @@
 //! ALTER TABLE additions that need more than a new descriptor: primary keys and column sequences.
 //!
-//! Rows are stored by primary key, so adding one rewrites the table. The table gets empty storage,
-//! and the old rows form another table until a follow-up statement has copied them.
+//! Rows are stored by primary key, so adding one rewrites the table (`rewrite`).
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{Datum, quoted};
+use phantom_types::{Datum, TEMPORARY, is_temporary};
 
 use super::{Binder, strings_of};
 use crate::bound::{Expr, ExprKind};
-use crate::catalog::{Column, Identity, Table};
-use crate::schema::{Action, Step, TableName, object_name};
+use crate::catalog::{Column, Identity};
+use crate::schema::{Action, TableName, object_name};
 use crate::statement::NEXTVAL;
 
 /// The primary key that a table gets; without a name it has one made of the table's.
@@ -20,25 +19,27 @@ pub(super) fn key_of_rows(table: &str, name: &str, columns: Vec<String>) -> Acti
         "" => object_name(table, "", "pkey"),
         name => name.to_owned(),
     };
-    Action::AddKey { name, columns, old: name_of_rows(table) }
-}
-
-/// What a table is called that holds the rows of another while they are written anew: no name that somebody
-/// would choose.
-pub(super) fn name_of_rows(table: &str) -> String {
-    object_name(table, "", "........pg.rows........")
-}
-
-/// The foreign keys of a table whose rows are written anew, but for those that are to be proved of them. No
-/// value of their columns changes: that is refused.
-pub(super) fn untouched_keys(table: &Table, actions: &[Action]) -> Vec<u32> {
-    let is_validated = |key: &str| {
-        actions.iter().any(|it| matches!(it, Action::ValidateConstraint(name) if name == key))
-    };
-    table.foreign_keys.iter().filter(|key| !is_validated(&key.name)).map(|key| key.oid).collect()
+    Action::AddKey { name, columns }
 }
 
 impl Binder<'_> {
+    /// The table that a foreign key refers to. A bare name may mean the table that is being created.
+    pub(super) fn parent_name(&self, range: &protobuf::RangeVar) -> Result<TableName> {
+        let found = self.changed_name(range)?;
+        let is_meant = |(schema, name): &&TableName| {
+            let place = |schema: &str| self.path().iter().position(|it| *it == schema);
+            let is_there = self.context.catalog.has_name(&found);
+            let comes_first = is_temporary(schema)
+                || place(schema).is_some_and(|own| {
+                    !is_there || place(&found.0).is_some_and(|other| own < other)
+                });
+            let may_be_it = range.schemaname.is_empty()
+                || range.schemaname == TEMPORARY && is_temporary(schema);
+            *name == range.relname && may_be_it && comes_first
+        };
+        Ok(self.creating.as_ref().filter(is_meant).cloned().unwrap_or(found))
+    }
+
     /// ADD PRIMARY KEY.
     pub(super) fn added_key(
         &self,
@@ -51,46 +52,6 @@ impl Binder<'_> {
         super::ddl::refuse_key_options(constraint)?;
         let columns = strings_of(&constraint.keys).into_iter().map(str::to_owned).collect();
         Ok(key_of_rows(table, &constraint.conname, columns))
-    }
-
-    /// What gives rows new keys, if the table is there.
-    pub(super) fn rekeying(&self, (schema, name): &TableName, actions: &[Action]) -> Vec<Step> {
-        let key = actions.iter().find_map(|action| match action {
-            Action::AddKey { name, columns, old } => Some((name, columns, old)),
-            _ => None,
-        });
-        let table = self.context.catalog.table(schema, name);
-        let (Some((key, columns, old)), Some(table)) = (key, table) else { return Vec::new() };
-        let (to, from) = (quoted(name), quoted(old));
-        let schema = quoted(schema);
-        let null = |column: &String| {
-            let message =
-                format!("column \"{column}\" of relation \"{name}\" contains null values");
-            let refusal = Error::new(sqlstate::NOT_NULL_VIOLATION, message);
-            let refusal = refusal.with_table(&table.schema, name).with_column(column);
-            let column = quoted(column);
-            let text = format!("SELECT 1 FROM {schema}.{from} WHERE {column} IS NULL LIMIT 1");
-            Step { refusal: Some(refusal), ..Step::of(text) }
-        };
-        // A column that comes with the key has its values from the copy on.
-        let known = columns.iter().filter(|column| table.attnum(column).is_some());
-        let mut steps: Vec<Step> = known.map(null).collect();
-        let there = table.columns.iter().filter(|column| column.is_writable());
-        let there: Vec<String> = there.map(|column| quoted(&column.name)).collect();
-        let there = there.join(", ");
-        let message = format!("could not create unique index \"{key}\"");
-        let taken = Error::new(sqlstate::UNIQUE_VIOLATION, message);
-        let taken = taken.with_table(&table.schema, name).with_constraint(key);
-        steps.push(Step {
-            text: format!(
-                "INSERT INTO {schema}.{to} ({there}) OVERRIDING SYSTEM VALUE \
-                 SELECT {there} FROM {schema}.{from}"
-            ),
-            refusal: Some(taken),
-            untouched: untouched_keys(table, actions),
-        });
-        steps.push(Step::of(format!("DROP TABLE {schema}.{from}")));
-        steps
     }
 
     /// ADD GENERATED .. AS IDENTITY.
@@ -109,7 +70,7 @@ impl Binder<'_> {
         let ty = known.as_ref().map(|known| known.ty);
         let (sequence, name) = self.identity_options(&constraint.options, ty)?;
         let name = name.unwrap_or_else(|| object_name(table, &column, "seq"));
-        Ok(Action::AddIdentity { column, identity, name, sequence })
+        Ok(Action::AddIdentity { column, identity, name, sequence, fills_rows: false })
     }
 
     /// The sequence that a DEFAULT draws from, if it goes with that column.

@@ -45,9 +45,11 @@ mod grouping_sets;
 mod hnsw;
 #[cfg(test)]
 mod hostile;
+mod identity;
 mod index;
 mod into;
 mod key;
+mod labels;
 mod like;
 mod locking;
 mod names;
@@ -56,10 +58,12 @@ mod nested;
 mod operator;
 mod percentile;
 mod polymorphic;
+mod postponed;
 mod records;
 mod recursive;
 mod relations;
 mod retype;
+mod rewrite;
 mod role;
 mod row_values;
 mod rows;
@@ -71,6 +75,7 @@ mod shape;
 mod shown;
 mod split;
 mod sublink;
+mod subscripts;
 mod table_options;
 mod temporary;
 #[cfg(test)]
@@ -78,6 +83,7 @@ mod tests;
 mod utility;
 mod vacuum;
 mod view;
+mod whole_rows;
 mod window;
 mod with;
 mod words;
@@ -105,6 +111,7 @@ use rows::Listed;
 use scope::{Range, Scope};
 pub use shape::prepare_shape;
 pub use split::{Piece, Splitter, split};
+pub(crate) use view::{grouping_keys, view_definition};
 use with::Named;
 
 /// How many parts of expressions one statement may have twice: IN, BETWEEN and CASE repeat operands,
@@ -213,6 +220,7 @@ fn prepare_node(
         needs,
         plan_error,
         cluster_call: binder.cluster_call,
+        catalog_version: binder.lists_sequences.then(|| context.catalog.version()),
         ..prepared
     };
     let prepared = match binder.declared {
@@ -310,6 +318,17 @@ struct Binder<'a> {
     copied: usize,
     /// What it has seen of what the statement does with tables.
     seen: needs::Seen,
+    /// What the names in a view mean, if it is bound in order to print it.
+    notes: Option<RefCell<view::Notes>>,
+    /// The table that CREATE TABLE defines.
+    creating: Option<TableName>,
+    /// Aggregates that subqueries have handed to outer queries, by the relations that stand for them: the depth
+    /// of their query, and their values there.
+    outer_aggregates: Map<u16, (usize, Expr)>,
+    /// The depths of the outer queries that are binding a subquery in an expression.
+    sublink_depths: Vec<usize>,
+    /// Whether any change of the catalog may change the statement.
+    lists_sequences: bool,
 }
 
 impl<'a> Binder<'a> {
@@ -359,6 +378,11 @@ impl<'a> Binder<'a> {
             cluster_call: None,
             copied: 0,
             seen: needs::Seen::default(),
+            notes: None,
+            creating: None,
+            outer_aggregates: Map::new(),
+            sublink_depths: Vec::new(),
+            lists_sequences: false,
         })
     }
 
@@ -425,6 +449,10 @@ impl<'a> Binder<'a> {
             Node::VacuumStmt(vacuum) => return self.vacuum(vacuum),
             Node::LockStmt(lock) => Body::Lock(self.lock_tables(lock)?),
             Node::CopyStmt(copy) => self.copy_statement(copy)?,
+            Node::SecLabelStmt(label) => self.security_label(label)?,
+            Node::AlterTableStmt(alter) if alter::is_of_triggers(alter) => {
+                self.switch_triggers(alter)?
+            }
             other => match self.schema_statement(other)? {
                 Some(body) => body,
                 None => return self.utility_statement(other),

@@ -94,16 +94,23 @@ impl Binder<'_> {
     pub(super) fn column_reference(&mut self, column: &protobuf::ColumnRef) -> Result<Expr> {
         let fields = strings_of(&column.fields);
         if fields.len() != column.fields.len() {
-            return Err(self.error(
-                sqlstate::SYNTAX_ERROR,
-                column.location,
-                "row expansion via \"*\" is not supported here",
-            ));
+            let (schema, table) = self.at(column.location, qualified(&fields, self.database()))?;
+            self.at(column.location, self.qualified_item(schema, table))?;
+            return Err(
+                self.unsupported(column.location, format!("whole-row reference to \"{table}\""))
+            );
         }
         let bound = match fields.as_slice() {
             [name] => self.bare_column(name),
             [table, name] => self.qualified_column(None, table, name),
             [schema, table, name] => self.qualified_column(Some(schema), table, name),
+            [database, schema, table, name] if *database == self.database() => {
+                self.qualified_column(Some(schema), table, name)
+            }
+            [_, _, _, _] => Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                format!("cross-database references are not implemented: {}", fields.join(".")),
+            )),
             _ => Err(Error::new(
                 sqlstate::SYNTAX_ERROR,
                 format!("improper qualified name (too many dotted names): {}", fields.join(".")),
@@ -112,6 +119,7 @@ impl Binder<'_> {
         let bound = bound.map_err(|error| self.unless_row(fields.last().copied(), error));
         let bound = self.at(column.location, bound)?;
         self.note_use(&bound, column.location);
+        self.note_column(&fields, column.location, &bound);
         Ok(bound)
     }
 
@@ -158,11 +166,16 @@ impl Binder<'_> {
         Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))
     }
 
-    fn qualified_column(&self, schema: Option<&str>, table: &str, name: &str) -> Result<Expr> {
+    /// The item of FROM that a qualifier means.
+    ///
+    /// # Errors
+    /// `42P01` if there is none.
+    pub(super) fn qualified_item(&self, schema: Option<&str>, table: &str) -> Result<&Item> {
         let schema = schema.map(|schema| self.schema_meant(schema));
+        // A view was checked at its creation, and its tables may have moved since.
         let of_schema = |item: &&Item| {
             schema.is_none_or(|schema| {
-                !item.aliased && item.table.as_ref().is_some_and(|table| table.schema == schema)
+                item.schema.as_ref().is_some_and(|it| it == schema || !self.views.is_empty())
             })
         };
         let found = self.scopes().find_map(|scope| scope.item(table).filter(of_schema));
@@ -194,6 +207,11 @@ impl Binder<'_> {
                 ),
             });
         };
+        Ok(item)
+    }
+
+    fn qualified_column(&self, schema: Option<&str>, table: &str, name: &str) -> Result<Expr> {
+        let item = self.qualified_item(schema, table)?;
         if let Some(column) = item.column(name)? {
             return Ok(column);
         }

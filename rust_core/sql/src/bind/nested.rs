@@ -65,6 +65,21 @@ impl Binder<'_> {
         bound
     }
 
+    /// Runs `bind` with the aggregates and the restrictions of the outer query at `depth`.
+    pub(super) fn at_depth<T>(&mut self, depth: usize, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let swap = |binder: &mut Self| {
+            let level = binder.outer.get_mut(depth).expect("the caller found it");
+            std::mem::swap(&mut binder.scope, &mut level.scope);
+            std::mem::swap(&mut binder.aggregates, &mut level.aggregates);
+            std::mem::swap(&mut binder.no_aggregates_in, &mut level.no_aggregates_in);
+            std::mem::swap(&mut binder.inside_aggregate, &mut level.inside_aggregate);
+        };
+        swap(self);
+        let bound = bind(self);
+        swap(self);
+        bound
+    }
+
     /// Binds a SELECT inside the current query. With `settles` its literals without a type are text.
     pub(super) fn inner_select(&mut self, node: &Node, settles: bool) -> Result<Selected> {
         match node {

@@ -109,7 +109,9 @@ impl Binder<'_> {
             ty,
             phase: Phase::Whole,
         };
-        self.check_level(aggregate.arguments.iter().chain(&aggregate.filter), location)?;
+        if self.depth_of(&aggregate).is_some() {
+            return Err(self.unsupported(location, "a percentile of an outer query"));
+        }
         self.aggregate_reference(aggregate, location)
     }
 }

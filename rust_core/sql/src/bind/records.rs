@@ -10,9 +10,9 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
 use super::coerce::Context;
 use super::expression::location_of;
-use super::fields::row_of;
+
 use super::rows::{column, set_named};
-use super::scope::{Item, RangeColumn};
+use super::scope::RangeColumn;
 use super::{Binder, inner, strings_of};
 use crate::bound::{Expr, ExprKind, Rows};
 
@@ -51,6 +51,12 @@ impl Binder<'_> {
         {
             return self.coerce(object, ty, NO_TYPMOD, Context::Explicit, call.location);
         }
+        if strings_of(&call.funcname).last() == Some(&"count")
+            && !call.agg_distinct
+            && let Some(presence) = self.presence_of_row(inner(Some(node)))?
+        {
+            return Ok(presence);
+        }
         self.child(Some(node))
     }
 
@@ -65,25 +71,10 @@ impl Binder<'_> {
             return Ok(Some(object_of(fields)));
         }
         let Some(item) = self.whole_row(node).cloned() else { return Ok(None) };
-        for column in &item.columns {
-            if row_of(&column.name).is_some() {
-                return Err(self.unsupported(location, "a row value"));
-            }
-            self.note_use(&column.value, location);
-            fields.push((column.name.clone(), self.copy(&column.value)?));
-        }
+        fields.extend(
+            self.columns_of_row(&item, location)?.into_iter().map(|it| (it.name, it.value)),
+        );
         self.at(location, item.unless_lacking(object_of(fields), "the whole row")).map(Some)
-    }
-
-    /// What in FROM a reference means as a whole. A column of that name comes first.
-    fn whole_row(&self, node: Option<&Node>) -> Option<&Item> {
-        let Node::ColumnRef(reference) = node? else { return None };
-        let [name] = strings_of(&reference.fields)[..] else { return None };
-        let mut columns = self.scopes().flat_map(|scope| &scope.visible);
-        if reference.fields.len() == 1 && columns.any(|column| column.name == name) {
-            return None;
-        }
-        self.scopes().find_map(|scope| scope.item(name)).filter(|item| !item.is_scalar)
     }
 
     /// The rows of a function in FROM whose columns are defined behind it.

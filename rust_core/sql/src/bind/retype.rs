@@ -1,6 +1,6 @@
 //! ALTER TABLE .. SET DATA TYPE and SET NOT NULL: validating and converting existing rows.
 //!
-//! If values change, the table is rewritten, as when it gets a primary key (`key`).
+//! If values change, the table is rewritten by `rewrite`.
 
 use std::sync::Arc;
 
@@ -13,9 +13,9 @@ use super::coerce::{Context, can_coerce};
 use super::collation::is_collatable;
 use super::default::text_of;
 use super::expression::location_of;
-use super::key::{name_of_rows, untouched_keys};
+use super::rewrite::null_values;
 use super::{Binder, inner};
-use crate::catalog::{Collation, Column, ColumnDefault, Identity, Table};
+use crate::catalog::{Collation, Column, ColumnDefault, Table};
 use crate::schema::{Action, NewType, Step, TableName};
 
 impl Binder<'_> {
@@ -85,96 +85,25 @@ impl Binder<'_> {
         Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint))
     }
 
-    /// What writes rows anew whose values get other types, if the table is there.
+    /// Checks the defaults of columns that get other types. Returns the steps that give identity sequences those types.
     ///
     /// # Errors
     /// `42804` for a DEFAULT that is none of the new type.
-    pub(super) fn retyping(
-        &mut self,
-        (schema, name): &TableName,
-        actions: &mut Vec<Action>,
-    ) -> Result<Vec<Step>> {
-        let Some(table) = self.context.catalog.table(schema, name).cloned() else {
-            return Ok(Vec::new());
-        };
-        let changed = |action: &Action| match action {
-            Action::SetType(new) => Some(new.clone()),
-            _ => None,
-        };
-        let changed: Vec<NewType> = actions.iter().filter_map(changed).collect();
-        for new in &changed {
-            self.check_default(&table, new, actions)?;
-            self.check_generated_type(&table, new)?;
-        }
-        let keeps_rows = changed.iter().all(|new| new.keeps_rows);
-        if keeps_rows && !self.draws_for_rows(&table, actions)? {
-            return Ok(Vec::new());
-        }
-        if actions.iter().any(|action| matches!(action, Action::AddKey { .. })) {
-            // They are written anew for that.
-            let absent = Error::unsupported("SET DATA TYPE beside ADD PRIMARY KEY");
-            return if keeps_rows { Ok(Vec::new()) } else { Err(absent) };
-        }
-        let old = name_of_rows(name);
-        let is_dropped = |column: &str| {
-            let drops =
-                |it: &Action| matches!(it, Action::DropColumn { name, .. } if name == column);
-            actions.iter().any(drops)
-        };
-        let stay = table.columns.iter().filter(|it| it.is_writable() && !is_dropped(&it.name));
-        let (mut to, mut from, mut steps) = (Vec::new(), Vec::new(), Vec::new());
-        for column in stay {
-            let new = changed.iter().find(|new| new.column == column.name);
-            to.push(quoted(&column.name));
-            from.push(match new.and_then(|new| new.using.as_ref()) {
-                Some(using) => format!("({using})"),
-                None => quoted(&column.name),
-            });
-            if let (Some(new), Some(ColumnDefault::Sequence(oid, how))) = (new, &column.default)
-                && *how != Identity::Serial
-                && let Some(sequence) = self.context.catalog.table_by_oid(*oid)
-            {
-                let (schema, sequence) = (quoted(&sequence.schema), quoted(&sequence.name));
-                let text = format!("ALTER SEQUENCE {schema}.{sequence} AS {}", self.called(new.ty));
-                steps.push(Step::of(text));
-            }
-        }
-        let (to, from) = (to.join(", "), from.join(", "));
-        let (schema, name, rows) = (quoted(schema), quoted(name), quoted(&old));
-        let text = format!(
-            "INSERT INTO {schema}.{name} ({to}) OVERRIDING SYSTEM VALUE \
-             SELECT {from} FROM {schema}.{rows} AS {name}"
-        );
-        steps.push(Step { untouched: untouched_keys(&table, actions), ..Step::of(text) });
-        steps.push(Step::of(format!("DROP TABLE {schema}.{rows}")));
-        actions.insert(0, Action::MoveRows(old));
-        Ok(steps)
-    }
-
-    /// Whether a column comes in which each row has a value of its own.
-    fn draws_for_rows(&mut self, table: &Table, actions: &[Action]) -> Result<bool> {
+    pub(super) fn retyping(&mut self, table: &Arc<Table>, actions: &[Action]) -> Result<Vec<Step>> {
+        let mut steps = Vec::new();
         for action in actions {
-            match action {
-                Action::AddIdentity { column, .. } if table.attnum(column).is_none() => {
-                    return Ok(true);
-                }
-                Action::AddColumn { column, .. }
-                    if column.generated.is_some() && table.attnum(&column.name).is_none() =>
-                {
-                    return Ok(true);
-                }
-                Action::AddColumn { column, missing: None, .. } => {
-                    if let Some(ColumnDefault::Expression(text)) = &column.default
-                        && table.attnum(&column.name).is_none()
-                        && self.default_of_text(text, column)?.draws()
-                    {
-                        return Ok(true);
-                    }
-                }
-                _ => {}
+            let Action::SetType(new) = action else { continue };
+            self.check_default(table, new, actions)?;
+            self.check_generated_type(table, new)?;
+            if let Some(sequence) = self.identity_sequence(table, &new.column) {
+                let (schema, sequence) = (quoted(&sequence.schema), quoted(&sequence.name));
+                steps.push(Step::of(format!(
+                    "ALTER SEQUENCE {schema}.{sequence} AS {}",
+                    self.called(new.ty)
+                )));
             }
         }
-        Ok(false)
+        Ok(steps)
     }
 
     /// Whether a column's DEFAULT can stay: it is of the type that the column has had.
@@ -210,10 +139,7 @@ impl Binder<'_> {
                 }
                 _ => return None,
             };
-            let message =
-                format!("column \"{column}\" of relation \"{name}\" contains null values");
-            let refusal = Error::new(sqlstate::NOT_NULL_VIOLATION, message);
-            let refusal = Some(refusal.with_table(schema, name).with_column(column));
+            let refusal = Some(null_values(table, column));
             let (schema, name, column) = (quoted(schema), quoted(name), quoted(column));
             let text = format!("SELECT 1 FROM {schema}.{name} WHERE {column} IS NULL LIMIT 1");
             Some(Step { refusal, ..Step::of(text) })

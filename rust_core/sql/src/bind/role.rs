@@ -146,9 +146,8 @@ impl Binder<'_> {
     }
 
     fn grant_roles(&self, grant: &protobuf::GrantRoleStmt) -> Result<Body> {
-        if grant.grantor.is_some() {
-            return Err(Error::unsupported("GRANTED BY"));
-        }
+        // The grantor of a membership is not recorded, but `pg_dumpall` names one.
+        self.known_role(grant.grantor.as_ref())?;
         let mut is_admin = false;
         for option in &grant.opt {
             let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };

@@ -21,15 +21,24 @@ impl Binder<'_> {
     /// Binds the fields of a row, if one stands there.
     pub(super) fn row_value(&mut self, node: Option<&Node>) -> Result<Option<Vec<Expr>>> {
         let Some(fields) = fields_of(node) else { return Ok(None) };
-        let fields = fields.iter().map(|field| self.child(Some(field)));
-        fields.collect::<Result<_>>().map(Some)
+        let mut values = Vec::with_capacity(fields.len());
+        for field in fields {
+            // `ROW(t.*)` has the columns of `t`.
+            let star = inner(Some(field))
+                .filter(|it| matches!(it, Node::ColumnRef(it) if it.fields.len() > 1));
+            match self.values_of_row(star)? {
+                Some(all) => values.extend(all),
+                None => values.push(self.child(Some(field))?),
+            }
+        }
+        Ok(Some(values))
     }
 
     /// A comparison of two rows; `None` where there are none.
     pub(super) fn row_comparison(&mut self, name: &str, expr: &AExpr) -> Result<Option<Expr>> {
         let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()].map(inner);
         if sides.iter().any(|side| fields_of(*side).is_none()) {
-            return Ok(None);
+            return self.compare_whole_rows(name, expr);
         }
         let [left, right] = sides;
         let left = self.row_value(left)?.unwrap_or_default();
@@ -71,10 +80,7 @@ impl Binder<'_> {
         right: Vec<Expr>,
         location: i32,
     ) -> Result<Expr> {
-        if left.len() != right.len() {
-            let message = "unequal number of entries in row expressions";
-            return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
-        }
+        self.check_row_widths(&left, &right, location)?;
         if !matches!(name, "=" | "<>" | "<" | "<=" | ">" | ">=") {
             return Err(self.unsupported(location, format!("operator {name} of rows")));
         }
@@ -108,13 +114,30 @@ impl Binder<'_> {
         Ok(condition)
     }
 
+    /// # Errors
+    /// `42601` for rows of different lengths.
+    pub(super) fn check_row_widths(
+        &self,
+        left: &[Expr],
+        right: &[Expr],
+        location: i32,
+    ) -> Result<()> {
+        if left.len() == right.len() {
+            return Ok(());
+        }
+        let message = "unequal number of entries in row expressions";
+        Err(self.error(sqlstate::SYNTAX_ERROR, location, message))
+    }
+
     /// `row IS [NOT] NULL`: whether all its fields are, or none is.
     pub(super) fn row_null_test(
         &mut self,
         node: Option<&Node>,
         is_not: bool,
     ) -> Result<Option<Expr>> {
-        let Some(fields) = self.row_value(node)? else { return Ok(None) };
+        let fields = self.row_value(node)?;
+        let fields = if fields.is_some() { fields } else { self.values_of_row(node)? };
+        let Some(fields) = fields else { return Ok(None) };
         let test = |field| if is_not { not(is_null_test(field)) } else { is_null_test(field) };
         Ok(Some(Expr::condition(ExprKind::And(fields.into_iter().map(test).collect()))))
     }

@@ -9,7 +9,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{Datum, NO_TYPMOD, TypeId};
+use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
 use crate::bound::{Expr, ExprKind, Test};
 use crate::catalog::{Collation, Table};
@@ -71,6 +71,10 @@ pub(super) struct Item {
     pub aliased: bool,
     /// The table, if it is one.
     pub table: Option<Arc<Table>>,
+    /// The schema that may qualify its name, if it is a relation without an alias.
+    pub schema: Option<String>,
+    /// A column that is NULL only where an outer join has no row of it, as the join's condition shows.
+    pub witness: Option<Expr>,
     /// Whether an outer join may show NULLs in the place of its rows.
     pub may_lack: bool,
     /// Whether it is a function of one column: its name means that value, and no row.
@@ -113,10 +117,13 @@ impl Scope {
         let columns = (1..).zip(&range.columns).filter(is_there);
         let visible: Vec<Visible> = columns.map(column).collect();
         let (name, table) = (range.name.clone(), range.table.clone());
+        let schema = table.as_ref().filter(|_| !aliased).map(|table| table.schema.clone());
         let item = Item {
             name,
             aliased,
             table,
+            schema,
+            witness: None,
             may_lack: false,
             is_scalar: false,
             columns: visible.clone(),
@@ -130,7 +137,11 @@ impl Scope {
     /// `42712` if a name stands in both.
     pub fn beside(mut self, other: Self) -> Result<Self> {
         for item in &other.items {
-            if !item.name.is_empty() && self.item(&item.name).is_some() {
+            if let Some(twin) = self.item(&item.name).filter(|_| !item.name.is_empty()) {
+                if twin.schema.is_some() && item.schema.is_some() && twin.schema != item.schema {
+                    let what = format!("a second table called \"{}\" in FROM", item.name);
+                    return Err(Error::unsupported(what).with_hint("Give one of them an alias."));
+                }
                 let message = format!("table name \"{}\" specified more than once", item.name);
                 return Err(Error::new(sqlstate::DUPLICATE_ALIAS, message));
             }
@@ -153,6 +164,28 @@ impl Scope {
             return Err(Error::new(sqlstate::AMBIGUOUS_COLUMN, message));
         }
         first.table_oid()
+    }
+
+    /// Gives the items of the `lacking` side of a left join their witnesses: a row has matched only if the
+    /// columns that `on` passes to a strict function are not NULL.
+    pub fn find_witnesses(&mut self, on: Option<&Expr>, lacking: &[u16]) {
+        let mut pending: Vec<(&Expr, bool)> = on.into_iter().map(|on| (on, true)).collect();
+        while let Some((expr, is_condition)) = pending.pop() {
+            match &expr.kind {
+                ExprKind::And(of) if is_condition => pending.extend(of.iter().map(|it| (it, true))),
+                ExprKind::Call(oid, of) if catalog::procedure(*oid).is_some_and(|it| it.strict) => {
+                    pending.extend(of.iter().map(|it| (it, false)));
+                }
+                ExprKind::Relabel(of) | ExprKind::Collate(_, of) => pending.push((of, false)),
+                ExprKind::Column { relation, .. } if lacking.contains(relation) => {
+                    let has_it = |item: &&mut Item| item.columns.iter().any(|it| it.value == *expr);
+                    if let Some(item) = self.items.iter_mut().find(has_it) {
+                        item.witness.get_or_insert_with(|| expr.clone());
+                    }
+                }
+                _ => {}
+            }
+        }
     }
 
     /// What has that name.
@@ -193,7 +226,7 @@ impl Item {
             matches!(value.kind, ExprKind::Column { attnum, .. }
                 if column(attnum).is_some_and(|column| column.not_null))
         });
-        let Some(column) = is_there else {
+        let Some(column) = is_there.or(self.witness.as_ref()) else {
             return Err(Error::unsupported(format!(
                 "{what} of a table that an outer join may lack"
             )));

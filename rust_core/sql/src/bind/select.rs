@@ -11,10 +11,10 @@ use super::fields::row_of;
 use super::grouping::Keys;
 use super::grouping_sets::{GroupBy, is_grouping_call};
 use super::locking::refuse_locking;
-use super::names::column_name;
+use super::names::{column_name, qualified};
 use super::nested::Selected;
 use super::rows::{arguments_mut, refuse_repeated_subqueries};
-use super::scope::RangeColumn;
+use super::scope::{RangeColumn, Visible};
 use super::{Binder, Bound, BoundStatement, inner, strings_of, words};
 use crate::bound::{Derived, Expr, ExprKind, Grouping, JoinTree, Query, SortKey, Target, Window};
 use crate::catalog::Collation;
@@ -58,7 +58,8 @@ impl Binder<'_> {
         } else {
             self.plain_select(select, settles)
         };
-        let Selected { mut query, columns } = selected?;
+        let Selected { query, columns } = selected?;
+        let mut query = self.postpone_volatile(query)?;
         query.with = with;
         Ok(Selected { query, columns })
     }
@@ -186,6 +187,9 @@ impl Binder<'_> {
             }
             let bound = self.expr(value)?;
             let name = if item.name.is_empty() { column_name(value) } else { item.name.clone() };
+            if item.name.is_empty() {
+                self.note(|notes| notes.unnamed_targets.push((item.location, name.clone())));
+            }
             let origin = self.origin(&bound);
             targets.push(Target { expr: bound, name, hidden: false, origin });
         }
@@ -224,28 +228,19 @@ impl Binder<'_> {
     /// `*` and `table.*`.
     fn star(&mut self, column: &protobuf::ColumnRef, targets: &mut Vec<Target>) -> Result<()> {
         let qualifier = strings_of(&column.fields);
-        let mut columns: Vec<(String, Expr)> = Vec::new();
-        match qualifier.last() {
-            None => {
-                if self.scope.items.is_empty() {
-                    let message = "SELECT * with no tables specified is not valid";
-                    return Err(self.error(sqlstate::SYNTAX_ERROR, column.location, message));
-                }
-                for visible in &self.scope.visible {
-                    columns.push((visible.name.clone(), visible.value.clone()));
-                }
+        let columns = if qualifier.is_empty() {
+            if self.scope.items.is_empty() {
+                let message = "SELECT * with no tables specified is not valid";
+                return Err(self.error(sqlstate::SYNTAX_ERROR, column.location, message));
             }
-            Some(table) => {
-                let Some(item) = self.scope.item(table) else {
-                    let message = format!("missing FROM-clause entry for table \"{table}\"");
-                    return Err(self.error(sqlstate::UNDEFINED_TABLE, column.location, message));
-                };
-                for column in &item.columns {
-                    columns.push((column.name.clone(), column.value.clone()));
-                }
-            }
-        }
-        for (name, expr) in columns {
+            self.scope.visible.clone()
+        } else {
+            let item = qualified(&qualifier, self.database())
+                .and_then(|(schema, table)| self.qualified_item(schema, table));
+            self.at(column.location, item)?.columns.clone()
+        };
+        self.note_star(column, &columns);
+        for Visible { name, value: expr } in columns {
             if row_of(&name).is_some() {
                 return Err(self.unsupported(column.location, "a row value"));
             }
@@ -349,6 +344,9 @@ impl Binder<'_> {
             }
             found = found.or(Some(at));
         }
+        self.note(|notes| {
+            notes.outputs.extend(found.map(|at| (column.location, (at, clause == "GROUP BY"))))
+        });
         Ok(found)
     }
 
@@ -502,7 +500,11 @@ impl Binder<'_> {
         if bound.has_subquery() {
             return Err(self.unsupported(location_of(node), format!("a subquery in {clause}")));
         }
-        if bound.reads_columns() {
+        let mut is_own = |it: &Expr| match it.kind {
+            ExprKind::Column { relation, .. } => self.scope.relations.contains(&relation),
+            _ => false,
+        };
+        if bound.any(&mut is_own) {
             let message = format!("argument of {clause} must not contain variables");
             return Err(self.error(sqlstate::INVALID_COLUMN_REFERENCE, location_of(node), message));
         }

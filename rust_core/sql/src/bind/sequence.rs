@@ -2,13 +2,14 @@
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{Datum, NO_TYPMOD, TypeId};
+use phantom_types::{Datum, NO_TYPMOD, Right, TypeId, is_temporary};
 
 use super::scope::{RangeColumn, Scope};
 use super::{Binder, inner, strings_of};
 use crate::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, Target};
-use crate::catalog::{Collation, ColumnDefault, Identity, Sequence};
+use crate::catalog::{Collation, ColumnDefault, Identity, Sequence, Table, rights_to};
 use crate::schema::{AlterSequence, CreateSequence, SchemaChange};
 use crate::statement::{Body, STATE};
 
@@ -104,8 +105,8 @@ impl Options {
         // A bound that was that of its type is that of the new one.
         let (old_min, old_max) = old.map_or((None, None), |old| {
             let (low, high) = range_of(old.ty);
-            let kept = |bound, of_type| (ty == old.ty || bound != of_type).then_some(bound);
-            (kept(old.min, low), kept(old.max, high))
+            let kept = |bound, of_type, new| Some(if bound == of_type { new } else { bound });
+            (kept(old.min, low, lowest), kept(old.max, high, highest))
         });
         let max = Limit::or(self.max, old_max, default_max);
         let min = Limit::or(self.min, old_min, default_min);
@@ -157,6 +158,7 @@ impl Binder<'_> {
     ) -> Result<Option<(JoinTree, Scope)>> {
         let found = self.relation(&range.schemaname, &range.relname);
         let Some(found) = found.filter(|table| table.sequence.is_some()) else { return Ok(None) };
+        self.reads(range, &found);
         let oid = Expr::constant(Datum::Registered(TypeId::REGCLASS, found.oid), TypeId::REGCLASS);
         let [last_value, is_called] = STATE.map(|call| ExprKind::Call(call, vec![oid.clone()]));
         let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
@@ -184,6 +186,54 @@ impl Binder<'_> {
             colnames: Vec::new(),
         });
         self.range_of(rows, columns, Some(&alias)).map(Some)
+    }
+
+    /// Gives `pg_sequences.last_value` its value, if `scope` is that relation's. The catalog has no positions of
+    /// sequences, so a statement that uses the column asks for each one that its role may see.
+    pub(super) fn show_last_values(&mut self, scope: &mut Scope) -> Result<()> {
+        let is_it = |table: &Table| table.schema == "pg_catalog" && table.name == "pg_sequences";
+        let Some(item) =
+            scope.items.first_mut().filter(|it| it.table.as_deref().is_some_and(is_it))
+        else {
+            return Ok(());
+        };
+        let [schema, name, .., last] = item.columns.as_mut_slice() else { return Ok(()) };
+        (self.of_the_moment, self.lists_sequences) = (true, true);
+        let catalog = self.context.catalog;
+        let role = self
+            .views
+            .last()
+            .map(|view| view.access.owner)
+            .or(catalog.role(self.context.role).map(|it| it.oid));
+        let may_see = |table: &&Arc<Table>| {
+            let rights =
+                |role| catalog.rights_of(role, &catalog.access_of(table), rights_to(table));
+            table.sequence.is_some()
+                && !is_temporary(&table.schema)
+                && role.is_some_and(|role| rights(role) & Right::Select as u16 != 0)
+        };
+        let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
+        let mut whens = Vec::new();
+        for sequence in catalog.tables().filter(may_see) {
+            let mut conditions = Vec::new();
+            for (column, text) in [(&*name, &sequence.name), (&*schema, &sequence.schema)] {
+                let text = Expr::constant(Datum::text(text), TypeId::NAME);
+                conditions.push(self.binary_operator("=", column.value.clone(), text, -1)?);
+            }
+            let oid =
+                Expr::constant(Datum::Registered(TypeId::REGCLASS, sequence.oid), TypeId::REGCLASS);
+            let [last_value, is_called] = STATE.map(|call| ExprKind::Call(call, vec![oid.clone()]));
+            conditions.push(Expr::condition(is_called));
+            whens.push((Expr::condition(ExprKind::And(conditions)), of(last_value, TypeId::INT8)));
+        }
+        if !whens.is_empty() {
+            last.value = of(
+                ExprKind::Case { whens, otherwise: Some(Box::new(last.value.clone())) },
+                TypeId::INT8,
+            );
+            scope.visible.clone_from(&item.columns);
+        }
+        Ok(())
     }
 
     pub(super) fn create_sequence(&mut self, create: &protobuf::CreateSeqStmt) -> Result<Body> {

@@ -48,7 +48,8 @@ impl Binder<'_> {
     /// `ARRAY(query)`: what the rows of its one column have, in their order. It is an aggregate over them,
     /// but where there is no row the array is empty and not NULL.
     fn array_of(&mut self, link: &protobuf::SubLink) -> Result<Expr> {
-        const LISTED: &str = "SELECT pg_catalog.array_agg(value) FROM (SELECT) AS listed (value)";
+        const LISTED: &str =
+            "SELECT pg_catalog.array_agg(array_element) FROM (SELECT) AS listed (array_element)";
         let mut listed = parse::parse(LISTED)?.remove(0).node;
         if let Node::SelectStmt(select) = &mut listed
             && let Some(Node::RangeSubselect(range)) =

@@ -349,7 +349,10 @@ fn what_is_absent_is_named() {
         ("select * from pg_catalog.pg_statistic", "system catalog pg_catalog.pg_statistic"),
         ("select ctid from flights", "system column \"ctid\""),
         ("explain (format yaml) select 1", "EXPLAIN (FORMAT YAML)"),
-        ("copy flights from stdin where true", "COPY .. WHERE"),
+        (
+            "copy flights (day) from stdin where flight > 0",
+            "COPY .. WHERE on a column that is not copied",
+        ),
         ("select point '(1,2)'", "type point"),
     ] {
         let (code, _, message) = refused(text);

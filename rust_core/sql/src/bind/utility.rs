@@ -127,7 +127,9 @@ pub(super) fn bind_set(set: &protobuf::VariableSetStmt) -> Result<Utility> {
             let session = set.name == "SESSION CHARACTERISTICS";
             Ok(Utility::SetModes { session, modes: transaction_modes(&set.args)? })
         }
-        VariableSetKind::VarSetMulti => Err(Error::unsupported(format!("SET {}", set.name))),
+        VariableSetKind::VarSetMulti => {
+            Ok(Utility::ImportSnapshot(setting_word(inner(set.args.first()))?))
+        }
         _ => Err(Error::unsupported("SET .. FROM CURRENT")),
     }
 }
@@ -161,7 +163,9 @@ fn setting_word(node: Option<&Node>) -> Result<String> {
             Some(Val::Sval(value)) => value.sval.clone(),
             Some(Val::Bsval(_)) => return Err(Error::unsupported("a bit string in SET")),
         }),
-        Some(Node::TypeCast(_)) => Err(Error::unsupported("SET TIME ZONE INTERVAL")),
+        Some(Node::TypeCast(cast)) => {
+            Ok(format!("INTERVAL '{}'", setting_word(inner(cast.arg.as_deref()))?))
+        }
         absent => Err(Error::unsupported(format!("{} in SET", words::of(absent)))),
     }
 }

@@ -1,21 +1,29 @@
 //! Views: CREATE VIEW, and expanding a view reference into its query.
 
+mod definition;
+mod notes;
+mod print;
+mod tokens;
+
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ViewCheckOption};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_types::{Right, TypeId, is_temporary, quoted};
+use phantom_types::{Datum, Right, TypeId, is_temporary, quoted};
 
 use super::nested::Selected;
 use super::scope::Scope;
 use super::{Binder, inner, string_of};
-use crate::bound::{DERIVED, ExprKind, JoinTree, Nested, Query, Rows};
+use crate::bound::{DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows};
 use crate::catalog::{Column, FIRST_USER_OID, Table, View, ViewTable};
 use crate::needs::Need;
 use crate::parse;
 use crate::schema::{CreateView, SchemaChange};
 use crate::statement::Body;
+pub(crate) use definition::{grouping_keys, view_definition};
+use notes::Literal;
+pub(super) use notes::Notes;
 
 /// Views in one statement, those inside of views among them: a few that double each other would become a
 /// query without end.
@@ -45,7 +53,8 @@ impl Binder<'_> {
             return Err(Error::unsupported("a parameter in CREATE VIEW"));
         }
         let is_lasting = range.relpersistence == "p";
-        let becomes_temporary = is_lasting && self.read.iter().any(|it| is_temporary(&it.schema));
+        let mut read = self.read.iter().filter_map(|it| self.context.catalog.table_by_oid(it.oid));
+        let becomes_temporary = is_lasting && read.any(|it| is_temporary(&it.schema));
         let mut range = range.clone();
         if becomes_temporary {
             "t".clone_into(&mut range.relpersistence);
@@ -104,7 +113,9 @@ impl Binder<'_> {
 
     /// What a query has read, with the columns that it uses.
     fn seen_tables(&mut self, query: &Query) -> Vec<ViewTable> {
-        let mut used = Set::new();
+        // The bound query lacks what EXISTS ignores, but the text still names it.
+        let mut used =
+            self.first_use.keys().map(|(_, relation, attnum)| (*relation, *attnum)).collect();
         columns_of(query, &mut used);
         let used: Set<(u32, u16)> = used
             .into_iter()
@@ -128,7 +139,7 @@ impl Binder<'_> {
         if let (true, Ok(at)) = (range.schemaname.is_empty(), usize::try_from(range.location)) {
             self.unqualified.push((at, table.schema.clone()));
         }
-        if self.read.iter().any(|known| known.oid == table.oid) {
+        if self.read.iter().any(|known| known.oid == table.oid && known.schema == table.schema) {
             return;
         }
         let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
@@ -139,6 +150,45 @@ impl Binder<'_> {
             columns: columns.map(|(attnum, column)| (attnum, column.name.clone())).collect(),
             used: Vec::new(),
         });
+    }
+
+    /// The value of a literal of a type like `regclass`, if the view that is being read decides it.
+    pub(super) fn literal_in_view(&self, ty: TypeId, text: &str, location: i32) -> Option<Expr> {
+        let view = self.views.last()?.view.as_ref()?;
+        let mut oid = None;
+        if ty == TypeId::REGCLASS {
+            self.note(|notes| {
+                drop(notes.literals.insert(location, Literal::Relation(text.into())))
+            });
+            oid = view.relation_of_literal(text);
+        }
+        // No session looks names up for the printer, and it needs no values.
+        let is_name = [TypeId::REGCLASS, TypeId::REGTYPE, TypeId::REGNAMESPACE, TypeId::REGROLE]
+            .contains(&ty.element().unwrap_or(ty));
+        let value = oid
+            .map(|oid| Datum::Registered(ty, oid))
+            .or((is_name && self.is_printing()).then_some(Datum::Null));
+        value.map(|value| Expr::constant(value, ty))
+    }
+
+    /// Notes the labels that a literal names.
+    pub(super) fn note_labels(&self, location: i32, labels: &Expr) {
+        if let ExprKind::Const(value) = &labels.kind {
+            self.note(|notes| {
+                drop(notes.literals.insert(location, Literal::Labels(value.clone())))
+            });
+        }
+    }
+
+    /// Whether a column counts for a list of column aliases. In a view, those do that were there at its creation.
+    pub(super) fn takes_alias(&self, table: &Table, attnum: u16) -> bool {
+        let view = self.views.last().and_then(|it| it.view.as_ref());
+        let mut seen =
+            view.iter().flat_map(|view| &view.tables).filter(|it| it.oid == table.oid).peekable();
+        if seen.peek().is_none() {
+            return table.column(attnum).is_some_and(|column| !column.is_dropped);
+        }
+        seen.any(|it| it.columns.iter().any(|(known, _)| *known == attnum))
     }
 
     /// What a name means in the view that is being read, if one is.

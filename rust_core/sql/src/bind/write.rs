@@ -69,7 +69,7 @@ impl Binder<'_> {
 
     pub(super) fn target_column(&self, target: &protobuf::ResTarget, table: &Table) -> Result<u16> {
         if !target.indirection.is_empty() {
-            return Err(self.unsupported(target.location, "assignment to a part of a column"));
+            return Err(self.unsupported(target.location, "INSERT into a part of a column"));
         }
         table.attnum(&target.name).ok_or_else(|| {
             let message =

@@ -16,6 +16,7 @@ const OF_ELEMENTS: u32 = 9020;
 const OF_ARRAYS: u32 = 9021;
 const SUBSCRIPT: u32 = 9022;
 const SLICE: u32 = 9023;
+const JSONB_SUBSCRIPT: u32 = phantom_types::catalog::JSONB_SUBSCRIPT;
 const ARRAY_CAST: u32 = 9024;
 const ARRAY_LIMIT: u32 = 9025;
 const NOW: u32 = 1299;
@@ -36,7 +37,7 @@ pub fn shown(expr: &Expr, brief: bool, names: &Names<'_>) -> String {
 /// Whether an expression is printed as a call, and needs no brackets among the keys of an index.
 pub fn is_call(expr: &Expr) -> bool {
     match &expr.kind {
-        ExprKind::Call(OF_ELEMENTS | OF_ARRAYS | SUBSCRIPT | SLICE, _) => false,
+        ExprKind::Call(OF_ELEMENTS | OF_ARRAYS | SUBSCRIPT | SLICE | JSONB_SUBSCRIPT, _) => false,
         ExprKind::Call(oid, of) => {
             let casts = of.first().is_some_and(|first| is_cast(*oid, first, of.len(), expr.ty));
             !casts && operator_name(*oid, of.len()).is_none()
@@ -237,7 +238,9 @@ impl Printer<'_> {
                 self.separated(arguments);
                 self.out.push(']');
             }
-            (SUBSCRIPT | SLICE, [of, indices @ ..]) => self.subscripts(oid, of, indices),
+            (SUBSCRIPT | SLICE | JSONB_SUBSCRIPT, [of, indices @ ..]) => {
+                self.subscripts(oid, of, indices)
+            }
             _ if is_today(expr) => self.out += "CURRENT_DATE",
             (_, [of, ..]) if is_cast(oid, of, arguments.len(), expr.ty) => match &of.kind {
                 // To a type and its modifier is one step.
@@ -284,7 +287,7 @@ impl Printer<'_> {
             self.expr(of);
             self.out.push(')');
         }
-        if oid == SUBSCRIPT {
+        if oid != SLICE {
             for index in indices {
                 self.out.push('[');
                 self.expr(index);

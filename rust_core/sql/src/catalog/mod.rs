@@ -23,7 +23,7 @@ pub(crate) use namespace::CATALOG_SET;
 pub use namespace::Namespace;
 pub use object::Object;
 pub use phantom_types::FIRST_USER_OID;
-pub use roles::access::{Access, Grant, PUBLIC_ROLE};
+pub use roles::access::{Access, Grant, PUBLIC_ROLE, rights_to};
 pub use roles::database::{Database, FIRST_DATABASE, PLACE_MARK, schema_shown};
 pub use roles::{Attribute, Membership, POSTGRES, Role};
 pub(crate) use rules::write_formulas;

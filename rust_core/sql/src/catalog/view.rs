@@ -47,7 +47,28 @@ pub struct ViewTable {
     pub used: Vec<u16>,
 }
 
+/// The `schema` of a `ViewTable` that a `regclass` literal names. Its `name` is the literal's text.
+const LITERAL: &str = "'";
+
+impl ViewTable {
+    /// The record of a relation that a `regclass` literal names.
+    pub fn of_literal(text: &str, oid: u32) -> Self {
+        Self {
+            schema: LITERAL.into(),
+            name: text.into(),
+            oid,
+            columns: Vec::new(),
+            used: Vec::new(),
+        }
+    }
+}
+
 impl View {
+    /// The OID of the relation that a `regclass` literal named at the view's creation.
+    pub fn relation_of_literal(&self, text: &str) -> Option<u32> {
+        self.tables.iter().find(|it| it.schema == LITERAL && it.name == text).map(|it| it.oid)
+    }
+
     /// Writes it: [text, [[schema, name, OID, [[column, name]..], [column..]]..]], and behind that the types, if
     /// there are any: [[schema, name, OID, [[position, label]..]]..]
     pub(super) fn write(

@@ -255,6 +255,11 @@ impl Fragment {
         }
     }
 
+    /// The values that it has drawn from sequences so far.
+    pub fn drawn(&self) -> SequenceNews {
+        self.eval.draws.news().only_drawn()
+    }
+
     /// Takes what it wants to write so far, as far as that is certain; the rest comes with its end.
     pub fn take_writes(&mut self) -> Vec<RowWrite> {
         match &mut self.root {

@@ -5,6 +5,7 @@
 //! - `chunk` cuts long scripts, which are parsed piece by piece: the parse pool is shared.
 //! - `values` reads long lists of constant rows without the grammar.
 //! - `literals` replaces literals with parameters, so that similar texts share a plan.
+//! - `thread` lets SQL workers parse, to print views.
 //! - `ffi` calls the grammar and keeps the position of an error.
 //! - Parsing and everything that walks the tree (binding, dropping it) belong on a thread with
 //!   `STACK_BYTES` of stack: the parse pool. The pool is fixed, for each thread that ever parses
@@ -16,6 +17,7 @@ mod chunk;
 mod ffi;
 mod guard;
 mod literals;
+mod thread;
 mod tokens;
 mod values;
 
@@ -25,6 +27,7 @@ pub(crate) use guard::{check_depth_of, too_complex};
 pub use literals::Shape;
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
+pub(crate) use thread::on_parser_thread;
 pub(crate) use values::is_alone;
 
 /// The stack that `parse` needs at `DEPTH_MAX`, in bytes.

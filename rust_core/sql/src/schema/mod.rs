@@ -380,15 +380,26 @@ pub enum Action {
         name: String,
         /// What that is like.
         sequence: Sequence,
+        /// Whether the column is defined with it, so that existing rows get values.
+        fills_rows: bool,
     },
+    /// SET GENERATED of an identity column; `None` only checks that it is one.
+    SetIdentity(String, Option<Identity>),
+    /// DROP IDENTITY.
+    DropIdentity {
+        /// The column.
+        column: String,
+        /// IF EXISTS.
+        if_exists: bool,
+    },
+    /// The OIDs of the views that rely on the primary key, which a later action drops.
+    KeyIsUsedBy(Vec<u32>),
     /// ADD PRIMARY KEY: rows get other keys.
     AddKey {
         /// The name of the constraint.
         name: String,
         /// Its columns.
         columns: Vec<String>,
-        /// The name that a table has for as long as it holds the rows under their old keys.
-        old: String,
     },
     /// COMMENT ON the table or a part of it; without a text there is none.
     Comment(Comment),
@@ -648,7 +659,10 @@ impl SchemaChange {
         };
         let mut found = Vec::new();
         for table in catalog.tables() {
-            let oids = table.columns.iter().flat_map(Column::default_relations);
+            let drawn = table.columns.iter().filter_map(crate::system::sequence_of);
+            // A table takes its own sequences along.
+            let drawn = drawn.filter(|_| !is_named(table) && !schemas.contains(&table.schema));
+            let oids = table.columns.iter().flat_map(Column::default_relations).chain(drawn);
             for relation in
                 oids.filter_map(|oid| catalog.table_by_oid(oid)).map(|it| &**it).filter(may_go)
             {

@@ -269,13 +269,7 @@ impl Action {
             Self::DropColumn { name, if_exists, cascades } => {
                 out.encode(("drop_column", name, if_exists, cascades))?;
             }
-            Self::SetDefault(name, default) => {
-                out.array(3)?.str("set_default")?.str(name)?;
-                match default {
-                    Some(default) => out.str(default)?,
-                    None => out.null()?,
-                };
-            }
+            Self::SetDefault(name, default) => drop(out.encode(("set_default", name, default))?),
             Self::DropNotNull(name) => drop(out.array(2)?.str("drop_not_null")?.str(name)?),
             Self::SetNotNull(name) => drop(out.array(2)?.str("set_not_null")?.str(name)?),
             Self::SetType(NewType { column, ty, typmod, collation, keeps_rows, .. }) => {
@@ -292,17 +286,18 @@ impl Action {
             Self::SetSequence(name, of) => {
                 out.array(3)?.str("set_sequence")?.str(name)?.u32(*of)?;
             }
-            Self::AddIdentity { column, identity, name, sequence } => {
+            Self::AddIdentity { column, identity, name, sequence, .. } => {
                 out.array(5)?.str("add_identity")?.str(column)?.u8(*identity as u8)?.str(name)?;
                 sequence.write(out)?;
             }
-            Self::AddKey { name, columns, old } => {
-                out.array(4)?.str("add_key")?.str(name)?.array(columns.len() as u64)?;
-                for column in columns {
-                    out.str(column)?;
-                }
-                out.str(old)?;
+            Self::SetIdentity(column, how) => {
+                out.encode(("set_identity", column, how.map(|it| it as u8)))?;
             }
+            Self::DropIdentity { column, if_exists } => {
+                out.encode(("drop_identity", column, if_exists))?;
+            }
+            Self::KeyIsUsedBy(views) => drop(out.encode(("key_is_used_by", views))?),
+            Self::AddKey { name, columns } => drop(out.encode(("add_key", name, columns))?),
             Self::Comment(comment) => {
                 out.array(2)?.str("comment")?;
                 comment.write(out)?;

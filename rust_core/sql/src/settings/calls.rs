@@ -7,6 +7,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
 
 use crate::bound::{Expr, ExprKind, Query};
@@ -14,7 +15,7 @@ use crate::execute::scalar::{NoColumns, Scope};
 use crate::statement::{Body, NEXTVAL, Planned, Prepared};
 
 /// The OIDs of `current_setting(text)`, `current_setting(text, bool)` and `set_config(text, text, bool)`.
-const CALLS: [u32; 4] = [2077, 3294, SET_CONFIG, RAW];
+const CALLS: [u32; 6] = [2077, 3294, SET_CONFIG, RAW, EXPORT_SNAPSHOT, IMPORT_SNAPSHOT];
 const SET_CONFIG: u32 = 2078;
 /// What `pg_settings` shows of one.
 pub(crate) const RAW: u32 = 9063;
@@ -70,6 +71,10 @@ pub enum Wish<'a> {
     Drawn(Option<u32>),
     /// A fact.
     Know(Fact),
+    /// An identifier by which other sessions can use the transaction's snapshot.
+    ExportSnapshot,
+    /// The snapshot of an identifier, for the session's transaction.
+    ImportSnapshot(&'a str),
     /// Another value for a setting, or its default.
     Set {
         /// Its name.
@@ -226,6 +231,8 @@ impl Asked<'_> {
                 let message = "SET requires parameter name";
                 return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
             }
+            [] if oid == EXPORT_SNAPSHOT => (Wish::ExportSnapshot, false),
+            [Datum::Text(name)] if oid == IMPORT_SNAPSHOT => (Wish::ImportSnapshot(name), false),
             [Datum::Text(name)] if oid == RAW => (Wish::ShowRaw(name), false),
             [Datum::Text(name)] => (Wish::Show(name), false),
             [Datum::Text(name), Datum::Bool(may_be_missing)] => (Wish::Show(name), *may_be_missing),

@@ -1,7 +1,7 @@
 //! SET CONSTRAINTS: a transaction's overrides of when foreign keys are checked.
 
-use phantom_base::Map;
 use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, sqlstate};
 
 use super::Settings;
 use crate::bound::{Command, Query};
@@ -17,14 +17,20 @@ pub struct Constraints {
     named: Map<u32, bool>,
     /// Those that the running statement neither checks nor leaves to the commit (`Step::untouched`).
     untouched: Vec<u32>,
+    /// Whether that holds for all, because the statement writes a table whose triggers are disabled.
+    checks_none: bool,
 }
 
 impl Constraints {
+    fn is_untouched(&self, key: &ForeignKey) -> bool {
+        self.checks_none || self.untouched.contains(&key.oid)
+    }
+
     /// Whether the running statement leaves a foreign key to the commit.
     pub fn defers(&self, key: &ForeignKey) -> bool {
         let said = self.named.get(&key.oid).copied().or(self.all);
         match key.deferral {
-            _ if self.untouched.contains(&key.oid) => false,
+            _ if self.is_untouched(key) => false,
             Deferral::Never => false,
             Deferral::Possible => said.unwrap_or(false),
             Deferral::Initial => said.unwrap_or(true),
@@ -33,12 +39,16 @@ impl Constraints {
 
     /// Those foreign keys of some tables that are checked at another time than at first.
     fn switched(&self, tables: &[Arc<Table>]) -> Vec<u32> {
-        if self.all.is_none() && self.named.is_empty() && self.untouched.is_empty() {
+        if self.all.is_none()
+            && self.named.is_empty()
+            && self.untouched.is_empty()
+            && !self.checks_none
+        {
             return Vec::new();
         }
         let keys = tables.iter().flat_map(|table| &table.foreign_keys);
         let is_switched = |key: &&ForeignKey| {
-            let is_passed_over = self.defers(key) || self.untouched.contains(&key.oid);
+            let is_passed_over = self.defers(key) || self.is_untouched(key);
             is_passed_over != (key.deferral == Deferral::Initial)
         };
         keys.filter(is_switched).map(|key| key.oid).collect()
@@ -54,6 +64,40 @@ impl Settings {
     /// Says which foreign keys are no matter of the next statement.
     pub fn leave_untouched(&mut self, keys: Vec<u32>) {
         self.transaction.constraints.untouched = keys;
+    }
+
+    /// ENABLE or DISABLE TRIGGER ALL of a table, for this session.
+    ///
+    /// # Errors
+    /// `42501` unless the session's role is a superuser.
+    pub fn switch_triggers(&mut self, table: u32, are_enabled: bool) -> Result<()> {
+        if self.show("is_superuser")? != "on" {
+            let message =
+                "permission denied: only superusers can switch the triggers of foreign keys";
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        }
+        self.unchecked_tables.retain(|known| *known != table);
+        self.unchecked_tables.extend((!are_enabled).then_some(table));
+        Ok(())
+    }
+
+    /// Enables the triggers of all tables again.
+    pub fn enable_triggers(&mut self) {
+        self.unchecked_tables.clear();
+    }
+
+    /// Notes whether the next statement writes a table whose triggers are disabled, and returns that.
+    pub fn skip_checks_of(&mut self, statement: &Prepared) -> bool {
+        let planned = statement.query().filter(|it| {
+            matches!(
+                it.query.command,
+                Command::Insert(_) | Command::Update { .. } | Command::Delete
+            )
+        });
+        let table = planned.and_then(|planned| planned.tables.first());
+        self.transaction.constraints.checks_none =
+            table.is_some_and(|it| self.unchecked_tables.contains(&it.oid));
+        self.transaction.constraints.checks_none
     }
 
     /// Says when it does: of some, by their OIDs, or of all.

@@ -233,6 +233,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(REPAIR_AFTER, Kind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),
     hidden(setting(SESSION_TOKEN, Kind::Token, "0")),
     hidden(setting(SHARD_COPIES, Kind::Integer(1, 5, Unit::None), "3")),
+    setting("password_encryption", Kind::Word(&["scram-sha-256"]), "scram-sha-256"),
     setting("plan_cache_mode", Kind::Word(&["auto", "force_generic_plan", "force_custom_plan"]), "auto"),
     setting("quote_all_identifiers", Kind::Bool, "off"),
     setting("random_page_cost", Kind::Real(0.0, f64::MAX), "4"),
@@ -310,7 +311,7 @@ const FOREIGN: &str = "
     max_slot_wal_keep_size max_stack_depth max_standby_archive_delay max_standby_streaming_delay
     max_sync_workers_per_subscription max_wal_senders max_wal_size max_worker_processes
     min_dynamic_shared_memory min_parallel_index_scan_size min_parallel_table_scan_size min_wal_size
-    old_snapshot_threshold parallel_leader_participation password_encryption port post_auth_delay
+    old_snapshot_threshold parallel_leader_participation port post_auth_delay
     pre_auth_delay primary_conninfo primary_slot_name promote_trigger_file recovery_end_command
     recovery_init_sync_method recovery_min_apply_delay recovery_prefetch recovery_target
     recovery_target_action recovery_target_inclusive recovery_target_lsn recovery_target_name

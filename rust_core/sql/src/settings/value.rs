@@ -1,7 +1,7 @@
 //! Values of settings: read as PostgreSQL reads them, printed as SHOW prints them.
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{DateOrder, DateOutput, SessionFormat, TimeZone};
+use phantom_types::{DateOrder, DateOutput, Interval, SessionFormat, TimeZone};
 
 use super::known::{Kind, Setting, Unit};
 use super::networks::Networks;
@@ -47,6 +47,11 @@ pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Resu
             if value.eq_ignore_ascii_case("default") || value.eq_ignore_ascii_case("local") {
                 return Ok(known.default.to_owned());
             }
+            if let Some(offset) = interval_zone(value) {
+                return offset
+                    .map(|zone| zone.name().to_owned())
+                    .map_err(|detail| invalid(known, value).with_detail(detail));
+            }
             let zone = TimeZone::from_setting(value).ok_or_else(|| {
                 match value.trim_start().parse::<f64>() {
                     Ok(_) => {
@@ -64,6 +69,24 @@ pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Resu
         }
         Kind::Role | Kind::Fixed => unreachable!("the caller has dealt with these"),
     }
+}
+
+/// The zone of `INTERVAL '+02:00'`, or why there is none; `None` for any other form.
+fn interval_zone(value: &str) -> Option<std::result::Result<TimeZone, &'static str>> {
+    const WEEK_S: i32 = 7 * 86_400;
+    let rest =
+        value.get(..8).filter(|word| word.eq_ignore_ascii_case("interval")).and(value.get(8..))?;
+    let text = rest.trim_start().strip_prefix('\'')?.strip_suffix('\'')?;
+    Some(match Interval::parse(text).ok()? {
+        Interval { months: 0, days: 0, micros } => {
+            let seconds = i32::try_from(micros / 1_000_000)
+                .ok()
+                .filter(|it| (1 - WEEK_S..WEEK_S).contains(it));
+            seconds.map(TimeZone::fixed).ok_or("UTC timezone offset is out of range.")
+        }
+        Interval { months: 0, .. } => Err("Cannot specify days in time zone interval."),
+        Interval { .. } => Err("Cannot specify months in time zone interval."),
+    })
 }
 
 fn invalid(known: &Setting, value: &str) -> Error {
@@ -253,6 +276,7 @@ fn word(known: &Setting, words: &[&'static str], value: &str) -> Result<String> 
         | "default_table_access_method"
         | "default_tablespace"
         | "temp_tablespaces" => true,
+        "password_encryption" => lower == "md5",
         "session_replication_role" => matches!(lower.as_str(), "replica" | "local"),
         _ => false,
     };

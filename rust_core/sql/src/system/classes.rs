@@ -541,7 +541,7 @@ pub fn pg_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         rows.add(&[
             ("schemaname", (&table.schema).into()),
             ("viewname", (&table.name).into()),
-            ("definition", view_definition(table).as_deref().into()),
+            ("definition", view_definition(catalog, table).as_deref().into()),
         ])
     })
 }
@@ -562,8 +562,8 @@ pub fn pg_rewrite(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 /// The query of a view, as a statement.
-pub(super) fn view_definition(table: &Table) -> Option<String> {
-    table.view.as_ref().map(|view| format!(" {};", view.text))
+pub(super) fn view_definition(catalog: &CatalogSnapshot, table: &Table) -> Option<String> {
+    crate::bind::view_definition(catalog, catalog.table_by_oid(table.oid)?)
 }
 
 /// Whether a type's texts have a collation.

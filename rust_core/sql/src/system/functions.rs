@@ -5,13 +5,15 @@ use phantom_base::Result;
 use phantom_types::catalog::{
     FIRST_OF_OURS, OPERATORS, PROCEDURES, SET_PROCEDURES, SetProcedure, Volatility,
 };
-use phantom_types::{SCHEMAS, TypeId};
+use phantom_types::{SCHEMAS, TypeId, support_functions};
 
 use super::rows::{Cell, Rows};
 use crate::catalog::CatalogSnapshot;
 
 /// `record`, the type of rows of several columns.
 const RECORD: u32 = 2249;
+/// `internal`, the type of what only the system passes.
+const INTERNAL: u32 = 2281;
 
 fn types(of: &[TypeId]) -> Cell<'static> {
     Cell::Numbers(of.iter().map(|ty| ty.0.into()).collect())
@@ -38,6 +40,17 @@ pub fn pg_proc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("prorettype", row.ret.into()),
             ("proargtypes", types(row.args)),
             ("prosrc", row.name.into()),
+        ])?;
+    }
+    // Drivers recognise kinds of types by the names of these.
+    for (name, oid) in support_functions() {
+        rows.add(&[
+            ("oid", oid.into()),
+            ("proname", name.into()),
+            ("pronargs", 1.into()),
+            ("prorettype", INTERNAL.into()),
+            ("proargtypes", Cell::Numbers(vec![INTERNAL.into()])),
+            ("prosrc", name.into()),
         ])?;
     }
     for row in AGGREGATES {

@@ -94,7 +94,7 @@ pub fn views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         add(
             rows,
             of_table(catalog, table),
-            [("view_definition", view_definition(table).as_deref().into())],
+            [("view_definition", view_definition(catalog, table).as_deref().into())],
         )
     })
 }

@@ -21,6 +21,7 @@ mod cluster;
 mod extensions;
 mod functions;
 mod information;
+
 mod live;
 mod numbers;
 mod relations;
@@ -36,6 +37,7 @@ use phantom_base::sync::Arc;
 use phantom_types::{Definition, Dictionary, EncodedRows};
 
 pub use live::databases::{DATABASES, Usage, databases};
+pub(crate) use live::labels;
 pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
 pub use live::{ACTIVITY, Activity, LOCKS, LockedBy, ShownLock, activity, is_live, locks};
 pub use live::{calls, shards};
@@ -86,6 +88,8 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_proc", functions::pg_proc),
     ("pg_rewrite", classes::pg_rewrite),
     ("pg_roles", cluster::pg_roles),
+    ("pg_seclabel", labels::pg_seclabel),
+    ("pg_seclabels", labels::pg_seclabels),
     ("pg_sequence", sequences::pg_sequence),
     ("pg_sequences", sequences::pg_sequences),
     ("pg_shadow", cluster::pg_shadow),
@@ -202,7 +206,7 @@ pub fn definition(catalog: &CatalogSnapshot, of: Definition, names: &Dictionary)
             let index = index(catalog, of).or_else(|| index(catalog, numbers::index_of(of)));
             index.map(|(_, index)| index.constraint_definition())
         }
-        Definition::View(oid) => classes::view_definition(catalog.table_by_oid(oid)?),
+        Definition::View(oid) => crate::bind::view_definition(catalog, catalog.table_by_oid(oid)?),
         Definition::Index { oid, brief } => {
             let (table, mut index) = index(catalog, oid)?;
             index.qualifier = if names.hides_extension() { "public." } else { "" };

@@ -147,6 +147,20 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let kind = if is_part { "i" } else { "a" };
         add((CLASSES, sequence.oid), (table, attnum.into()), kind)?;
     }
+    // A dump then defines such a view only after the primary key.
+    for view in catalog.tables() {
+        for table in crate::bind::grouping_keys(catalog, view) {
+            rows.add(&[
+                ("classid", RULES.into()),
+                ("objid", constraint_of(view.oid).into()),
+                ("objsubid", 0.into()),
+                ("refclassid", CONSTRAINTS.into()),
+                ("refobjid", constraint_of(table).into()),
+                ("refobjsubid", 0.into()),
+                ("deptype", "n".into()),
+            ])?;
+        }
+    }
     super::extensions::add_members(catalog, rows)
 }
 
@@ -165,7 +179,7 @@ pub fn pg_sequence(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// The last value is none of the catalog's: it is NULL, as for whom may not see it.
+/// The catalog has no last values: the binder supplies them (`Binder::show_last_values`).
 pub fn pg_sequences(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     sequences(catalog).try_for_each(|(table, sequence)| {
         rows.add(&[

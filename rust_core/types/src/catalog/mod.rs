@@ -180,6 +180,18 @@ pub fn procedure(oid: u32) -> Option<&'static Procedure> {
 pub const FIRST_OF_OURS: u32 = 9000;
 /// The function that makes `json` of the names and values of a row.
 pub const ROW_TO_JSON: u32 = 9100;
+/// `doc['key'][0]`: the `jsonb`, then the subscripts.
+pub const JSONB_SUBSCRIPT: u32 = 9700;
+/// `SET doc['key'] = value`: the `jsonb`, the value, then the subscripts.
+pub const ASSIGN_JSONB: u32 = 9701;
+/// `SET a[i] = value`: the array, the value, then the subscripts.
+pub const ASSIGN_ELEMENT: u32 = 9702;
+/// `SET a[i:j] = values`: the array, the values, a bit for each end that is given, then all ends.
+pub const ASSIGN_SLICE: u32 = 9703;
+/// `pg_export_snapshot()`
+pub const EXPORT_SNAPSHOT: u32 = 3809;
+/// `phantom.import_snapshot(text)`, by which SET TRANSACTION SNAPSHOT runs.
+pub const IMPORT_SNAPSHOT: u32 = 9704;
 
 /// Whether a type, procedure or operator belongs to an extension that PostgreSQL installs in the schema `public`.
 pub fn is_of_extension(oid: u32) -> bool {

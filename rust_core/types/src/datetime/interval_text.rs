@@ -347,7 +347,8 @@ fn decode(text: &str, wanted: i32, output: IntervalOutput) -> Step<Sum> {
             _ => {
                 let counted = unit.unwrap_or_else(|| last_field(wanted));
                 let (counted, amount) = amount(field, counted, all_negative)?;
-                unit = Some(counted);
+                // As in `DAY TO HOUR`, a bare number before the hours counts days.
+                unit = Some(if matches!(counted, Unit::Hour) { Unit::Day } else { counted });
                 sum.add(counted, amount)?;
                 mask(counted, amount.1)
             }
@@ -361,6 +362,16 @@ fn decode(text: &str, wanted: i32, output: IntervalOutput) -> Step<Sum> {
         return Err(Fault::Format);
     }
     if is_ago { sum.negate() } else { Ok(sum) }
+}
+
+impl Interval {
+    /// Reads an interval as in the default `IntervalStyle`.
+    ///
+    /// # Errors
+    /// `22007` or `22015` for a text that is none.
+    pub fn parse(text: &str) -> Result<Self> {
+        read_interval(text, crate::NO_TYPMOD, IntervalOutput::Postgres)
+    }
 }
 
 /// Bits of the fields that a text may say once each.

@@ -108,7 +108,8 @@ impl TimeZone {
     /// So many seconds east of Greenwich, all year.
     pub fn fixed(seconds: i32) -> Self {
         let abbreviation = short_offset(seconds);
-        let name = format!("<{abbreviation}>{}", short_offset(-seconds));
+        let west = if seconds == 0 { "-00".to_owned() } else { short_offset(-seconds) };
+        let name = format!("<{abbreviation}>{west}");
         Self {
             name: Arc::from(name),
             rules: Rules::Fixed { seconds, abbreviation: Arc::from(abbreviation) },

@@ -17,6 +17,10 @@ pub(crate) enum Change<'a> {
 
 /// Changes what a path leads to; the path is not empty.
 pub(crate) fn change(whole: Json<'_>, path: &[&str], change: Change<'_>) -> Result<Vec<u8>> {
+    let is_empty = matches!(whole.view(), View::Array(items) if items.len() == 0);
+    if is_empty && matches!(change, Change::Remove | Change::Set(_, false)) {
+        return Ok(whole.bytes().to_vec());
+    }
     at_step(whole, path, (0, change))
 }
 

@@ -35,7 +35,7 @@ const ARRAY: u8 = 5;
 const OBJECT: u8 = 6;
 
 /// How deep arrays and objects may stand in each other: who reads them recurses.
-const DEPTH_MAX: usize = 1_000;
+pub(crate) const DEPTH_MAX: usize = 1_000;
 
 /// A `jsonb`, or a part of one.
 #[derive(Clone, Copy, Debug)]

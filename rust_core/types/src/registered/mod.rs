@@ -44,6 +44,8 @@ pub const ROLES: [(u32, &str); 13] = [
 
 /// Functions that only the system calls, to read and write values of types: `name=oid`, by name.
 const SUPPORT: &str = include_str!("support.txt");
+/// The types of PostgreSQL 15 that are absent here, which `regtype` still names. The first name of an OID is printed.
+const ABSENT_TYPES: &str = include_str!("absent_types.txt");
 
 /// Whether a schema is that of some session's temporary tables.
 pub fn is_temporary(schema: &str) -> bool {
@@ -510,8 +512,13 @@ pub(crate) fn write((ty, oid): (TypeId, u32), dictionary: &Dictionary, out: &mut
         _ if ty.is_enum() => labels::label(ty, oid, dictionary),
         _ if oid == 0 => Some("-".to_owned()),
         TypeId::REGCLASS => dictionary.relation_name(oid),
-        TypeId::REGTYPE if oid == crate::vector::BIT_OID => Some("bit".to_owned()),
-        TypeId::REGTYPE => TypeId::from_oid(oid).and_then(|ty| dictionary.type_name(ty, -1)),
+        TypeId::REGTYPE => {
+            TypeId::from_oid(oid).and_then(|ty| dictionary.type_name(ty, -1)).or_else(|| {
+                numbered(ABSENT_TYPES)
+                    .find(|(_, known)| *known == oid)
+                    .map(|(name, _)| name.replace('~', " "))
+            })
+        }
         TypeId::REGPROC => function_name(oid),
         TypeId::REGNAMESPACE => dictionary.schema_name(oid).map(|name| quoted(&name)),
         _ => dictionary.role_name(oid).map(|name| quoted(&name)),
@@ -519,16 +526,32 @@ pub(crate) fn write((ty, oid): (TypeId, u32), dictionary: &Dictionary, out: &mut
     out.push_str(&name.unwrap_or_else(|| oid.to_string()));
 }
 
+/// The names and OIDs of the functions that only the system calls, such as the input functions of types.
+pub fn support_functions() -> impl Iterator<Item = (&'static str, u32)> {
+    numbered(SUPPORT)
+}
+
+/// The entries of a list of `name=oid`, in which `~` stands for a blank.
+fn numbered(list: &'static str) -> impl Iterator<Item = (&'static str, u32)> {
+    let all = list.split_whitespace().filter_map(|word| word.split_once('='));
+    all.filter_map(|(name, oid)| Some((name, oid.parse().ok()?)))
+}
+
 /// The OID of a function that only the system calls.
 pub(crate) fn support(name: &str) -> Option<u32> {
-    let all = SUPPORT.split_whitespace().filter_map(|word| word.split_once('='));
-    all.into_iter().find(|(known, _)| *known == name).and_then(|(_, oid)| oid.parse().ok())
+    support_functions().find(|(known, _)| *known == name).map(|(_, oid)| oid)
+}
+
+/// The OID of a type of PostgreSQL that no value here can have.
+fn absent_type(name: &str) -> Option<u32> {
+    let name = name.trim().to_ascii_lowercase().replace(' ', "~");
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
+    numbered(ABSENT_TYPES).find(|(known, _)| *known == name).map(|(_, oid)| oid)
 }
 
 /// With its schema where the name alone means several.
 fn function_name(oid: u32) -> Option<String> {
-    let support = SUPPORT.split_whitespace().filter_map(|word| word.split_once('='));
-    if let Some((name, _)) = support.into_iter().find(|(_, known)| known.parse() == Ok(oid)) {
+    if let Some((name, _)) = support_functions().find(|(_, known)| *known == oid) {
         return Some(name.to_owned());
     }
     let name = catalog::procedure(oid).map(|row| row.name).filter(|name| !name.is_empty())?;

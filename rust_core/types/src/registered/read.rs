@@ -4,7 +4,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::labels::{read_label, read_type};
 use super::{Dictionary, support};
-use crate::{TypeId, catalog, vector};
+use crate::{TypeId, catalog};
 
 /// The OID that a text means as a `ty`.
 ///
@@ -24,8 +24,7 @@ pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u3
         });
     }
     if ty == TypeId::REGTYPE {
-        let found = read_type(text, dictionary).map(|ty| ty.0);
-        let found = found.or((text == "bit").then_some(vector::BIT_OID));
+        let found = read_type(text, dictionary).map(|ty| ty.0).or_else(|| super::absent_type(text));
         return found.ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "type", text));
     }
     let names = names(text)?;
@@ -33,6 +32,7 @@ pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u3
     let (schema, name) = match names.as_slice() {
         [name] => (None, name.as_str()),
         [schema, name] => (Some(dictionary.meant(schema)), name.as_str()),
+        [_, _, _] => return Err(Error::unsupported(format!("a database in the name \"{shown}\""))),
         _ => {
             let message = format!("improper qualified name (too many dotted names): {shown}");
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message));

@@ -98,6 +98,9 @@ impl PgSession {
 
     pub(super) fn bind_message(&mut self, bind: Bind) {
         let bound = self.bound_portal(&bind);
+        self.is_execute = self
+            .statement(&bind.statement)
+            .is_ok_and(|it| matches!(it.body, Body::Utility(Utility::Execute { .. })));
         if bound.is_ok() && self.is_old(&bind.statement) {
             self.renew(bind.statement.clone(), Frontend::Bind(bind));
             return;
@@ -245,10 +248,7 @@ impl PgSession {
         let parameters = portal.parameters.clone();
         match &statement.body {
             Body::Empty => codec::write_message(&mut self.out, b'I', |_| {}),
-            Body::Copy(_) => {
-                let error = Error::unsupported("COPY in the extended protocol");
-                self.fail_extended(&error.with_hint("Send it as a simple query."));
-            }
+            Body::Copy(copy) => self.begin_copy(copy.clone(), After::Message),
             Body::Declare(declare) => self.declare(declare, parameters, After::Message),
             Body::Utility(Utility::Transaction(verb)) => {
                 self.transaction_command(verb, After::Message);

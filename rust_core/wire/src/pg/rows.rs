@@ -47,7 +47,7 @@ impl PgSession {
             Activity::Executing(fetch) => fetch.formats.clone(),
             _ => return false,
         };
-        if formats.len() > 1 && formats.len() != new.columns.len() {
+        if self.is_execute || formats.len() > 1 && formats.len() != new.columns.len() {
             return false;
         }
         let out = std::mem::take(&mut self.out);

@@ -70,6 +70,8 @@ pub struct PgSession {
     pub(super) statements: ByName<Statement>,
     /// The newest version of the catalog, as the driver has it.
     pub(super) catalog_version: u64,
+    /// Whether the latest statement is an EXECUTE, whose result must keep the columns that it was prepared with.
+    pub(super) is_execute: bool,
     pub(super) portals: ByName<Box<Portal>>,
     /// The last value of each sequence (`currval`), and the last sequence used (`lastval`).
     pub(super) drawn: (Map<u32, i64>, Option<u32>),
@@ -118,6 +120,7 @@ impl PgSession {
             replay: VecDeque::new(),
             statements: ByName::new(),
             catalog_version: 0,
+            is_execute: false,
             portals: ByName::new(),
             drawn: (Map::new(), None),
             incoming: None,

@@ -102,6 +102,7 @@ impl PgSession {
         values: Vec<Datum>,
         rest: VecDeque<Piece>,
     ) {
+        self.is_execute = matches!(statement.body, Body::Utility(Utility::Execute { .. }));
         let (statement, values) = match self.runnable(statement, values) {
             Ok(runnable) => runnable,
             Err(error) => {
@@ -121,7 +122,7 @@ impl PgSession {
                 codec::write_message(&mut self.out, b'I', |_| {});
                 self.next_piece(rest);
             }
-            Body::Copy(copy) => self.begin_copy(copy.clone(), rest),
+            Body::Copy(copy) => self.begin_copy(copy.clone(), After::Pieces(rest)),
             Body::Utility(Utility::Transaction(verb)) => {
                 self.transaction_command(verb, After::Pieces(rest));
             }

@@ -159,7 +159,10 @@ impl PgSession {
     /// Whether a statement must wait for the next message: it autocommits only if Sync follows, and
     /// for this statement that matters.
     pub(super) fn waits_for_sync(&self, statement: &Prepared) -> bool {
-        let is_alone = !self.transaction.is_known && !self.is_in_block();
+        // COPY answers before any Sync, and always runs as a transaction.
+        let is_alone = !self.transaction.is_known
+            && !self.is_in_block()
+            && !matches!(statement.body, Body::Copy(_));
         let is_query = matches!(statement.body, Body::Query(_));
         let has_snapshot = !self.settings.isolation().is_read_committed();
         is_alone && (statement.is_write() || statement.takes_locks() || is_query && has_snapshot)
@@ -187,7 +190,9 @@ impl PgSession {
         // A returned row that the client's encoding cannot hold must undo the write.
         let may_fail_late =
             is_write && statement.returns_rows() && self.settings.client_encoding().is_converted();
-        let has_sequel = goes_on || is_cleared || has_key || may_fail_late;
+        // Only a part of a transaction can leave foreign keys unchecked.
+        let is_unchecked = self.settings.skip_checks_of(&statement);
+        let has_sequel = is_unchecked || goes_on || is_cleared || has_key || may_fail_late;
         let is_alone = is_last && !statement.has_parts() && !has_sequel;
         let is_part = self.transaction.is_known || self.is_in_block() || !is_alone;
         self.transaction.is_known |= is_part;

@@ -52,6 +52,8 @@ pub struct StepsJob {
     held: Vec<Rows>,
     /// The writes to validate: all of them once the query has finished, or else one part.
     finished: Option<Arc<Finished>>,
+    /// The values that its last run has drawn from sequences.
+    pub(in crate::leader) drawn: SequenceNews,
     /// The timestamp at which the query read.
     read_at: Timestamp,
     /// In a second run, the keys that have been locked since before the read.
@@ -93,6 +95,7 @@ impl StepsJob {
             storage: None,
             held: Vec::new(),
             finished: None,
+            drawn: SequenceNews::default(),
             read_at: Timestamp::MIN,
             held_since: None,
             tables_since: None,
@@ -299,6 +302,7 @@ impl GroupLeader {
         request: RequestId,
         stepped: Stepped,
     ) {
+        self.steps_job(request).drawn = stepped.running.drawn();
         match stepped.result {
             Ok(Progress::Rows(rows)) => {
                 self.steps_job(request).parked = Some(stepped.running);

@@ -92,6 +92,11 @@ impl Running {
     }
 
     /// `None` where the budget was used up.
+    /// The values that the query has drawn from sequences so far.
+    pub fn drawn(&self) -> phantom_types::SequenceNews {
+        self.fragment.as_ref().map(|fragment| fragment.drawn()).unwrap_or_default()
+    }
+
     fn progress(&mut self) -> Result<Option<Progress>> {
         if let Some((check, snapshot)) = self.check.take() {
             check.run(&snapshot)?;

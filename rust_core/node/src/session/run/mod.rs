@@ -61,6 +61,8 @@ impl Sessions {
                     .get_or_insert_with(|| self.transaction_number(below, id, is_part))
                     .to_string()),
                 Wish::Know(fact) => Ok(self.fact(below, id, fact).to_string()),
+                Wish::ExportSnapshot => self.export_snapshot(below, id),
+                Wish::ImportSnapshot(name) => self.import_snapshot(below, id, name),
                 wish => self.live.get_mut(&id).expect("it has just asked").pg.grant(wish),
             };
             match statement.with_settings(&parameters, &eval, &mut grant) {
@@ -101,6 +103,7 @@ impl Sessions {
             Body::Query(_) if self.has_internal_requests(id, &runs) => {
                 self.begin_internal_requests(below, id, values);
             }
+
             Body::Query(planned) => self.begin_query(below, id, planned, &parameters),
             Body::Schema(_) => self.begin_change(below, id),
             Body::Lock(lock) => self.begin_locking(below, id, lock),
@@ -162,6 +165,10 @@ impl Sessions {
         let is_analysis = matches!(planned.query.command, Command::Analyze(_));
         let reads_nothing = planned.tables.is_empty() && planned.sequences.is_empty();
         match &planned.point {
+            // Even a query without tables must take the snapshot that it exports.
+            _ if reads_nothing && self.lacks_exported_snapshot(id) => {
+                self.start_at_table(below, id, planned, false);
+            }
             _ if planned.asks.catalog && reads_nothing => {
                 self.follow(below, id, Route { catalog_version: 0, group: None });
             }
@@ -286,7 +293,11 @@ impl Sessions {
 
     /// Runs a session's query at the leader of a group, or here.
     fn run_at(&mut self, below: &mut Below<'_>, id: SessionId, route: Route) {
-        match route.group {
+        // Only the leader of the catalog's group knows the positions of sequences.
+        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let has_sequences =
+            running.and_then(Running::query).is_some_and(|it| !it.sequences.is_empty());
+        match route.group.or(has_sequences.then(|| self.catalog.group())) {
             Some(group) => self.start_flow(below, id, group, false),
             None => self.run_here(below, id),
         }

@@ -5,9 +5,11 @@
 //!
 //! ```text
 //! writes  buffered writes by group, and savepoints     commit  COMMIT
+//! exports snapshots that other sessions import
 //! ```
 
 mod commit;
+mod exports;
 mod writes;
 
 use phantom_base::sync::Arc;

@@ -25,6 +25,8 @@ pub struct Transaction {
     pub(super) has_begun: bool,
     /// The snapshot, if this node chose it rather than a leader.
     pub(in crate::session) snapshot: Option<Snapshot>,
+    /// The identifier by which other sessions can import the snapshot.
+    pub(super) exported: Option<String>,
     /// The tables that it has written, by the group of the writes.
     pub(super) tables: Vec<(GroupId, BoundTable)>,
     /// The transaction-level advisory locks.
@@ -79,6 +81,7 @@ impl Transaction {
             state: gateway::Transaction { txn, level, read_ts: None, groups },
             has_begun: false,
             snapshot: None,
+            exported: None,
             tables: Vec::new(),
             locks: OwnLocks::default(),
             changes_catalog: false,

@@ -57,6 +57,7 @@ pub(super) fn beside(mut ours: Vec<Vec<TypeId>>, all: Vec<Vec<TypeId>>) -> Vec<V
 /// Whether PostgreSQL 15 has a function of that name.
 pub(super) fn is_foreign_function(name: &str) -> bool {
     FUNCTIONS.split_whitespace().any(|known| known == name)
+        || phantom_types::support_functions().any(|(known, _)| known == name)
 }
 
 /// Whether PostgreSQL 15 has a table, a view or a domain of that name in a system schema.

@@ -3,6 +3,7 @@
 
 pub mod calls;
 pub mod databases;
+pub(crate) mod labels;
 pub mod replicas;
 pub mod shards;
 

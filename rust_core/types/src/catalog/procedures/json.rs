@@ -2,8 +2,8 @@
 
 use super::{Procedure, immutable, loose, stable};
 use crate::TypeId as T;
-use crate::catalog::ROW_TO_JSON;
-use crate::catalog::Volatility::Stable;
+use crate::catalog::Volatility::{Immutable, Stable};
+use crate::catalog::{ASSIGN_JSONB, JSONB_SUBSCRIPT, ROW_TO_JSON};
 use crate::functions::json;
 
 const BOTH: &[T] = &[T::JSONB, T::JSONB];
@@ -77,4 +77,6 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(9044, "jsonb_set", &[T::JSONB, T::TEXT_ARRAY, T::JSONB], T::JSONB, json::JSONB_SET),
     immutable(9045, "jsonb_insert", &[T::JSONB, T::TEXT_ARRAY, T::JSONB], T::JSONB, json::JSONB_INSERT),
     variadic(ROW_TO_JSON, "", (T::JSON, json::records::OF_FIELDS)),
+    Procedure { variadic: Some(T::ANY), ..immutable(JSONB_SUBSCRIPT, "", &[T::JSONB, T::ANY], T::JSONB, json::subscripts::FETCH) },
+    Procedure { variadic: Some(T::ANY), ..loose(ASSIGN_JSONB, "", (&[T::JSONB, T::JSONB, T::ANY], T::JSONB), (Immutable, json::subscripts::ASSIGN)) },
 ];

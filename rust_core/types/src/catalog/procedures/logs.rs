@@ -21,8 +21,10 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(3236, "pg_lsn_ne", &[T::PG_LSN, T::PG_LSN], T::BOOL, compare::LSN_NE),
     immutable(3237, "pg_lsn_mi", &[T::PG_LSN, T::PG_LSN], T::NUMERIC, system::LSN_DISTANCE),
     volatile(3330, "pg_current_wal_flush_lsn", &[], T::PG_LSN, system::SETTING),
+    volatile(crate::catalog::EXPORT_SNAPSHOT, "pg_export_snapshot", &[], T::TEXT, system::SETTING),
     volatile(3810, "pg_is_in_recovery", &[], T::BOOL, system::SETTING),
     volatile(3820, "pg_last_wal_receive_lsn", &[], T::PG_LSN, system::SETTING),
     volatile(3821, "pg_last_wal_replay_lsn", &[], T::PG_LSN, system::SETTING),
     volatile(3830, "pg_last_xact_replay_timestamp", &[], T::TIMESTAMPTZ, system::SETTING),
+    volatile(crate::catalog::IMPORT_SNAPSHOT, "phantom.import_snapshot", &[T::TEXT], T::TEXT, system::SETTING),
 ];

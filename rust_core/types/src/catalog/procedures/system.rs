@@ -118,6 +118,7 @@ pub(super) const ROWS: &[Procedure] = &[
     stable(3757, "pg_ts_dict_is_visible", &[T::OID], T::BOOL, system::NOTHING),
     stable(3758, "pg_ts_config_is_visible", &[T::OID], T::BOOL, system::NOTHING),
     stable(3768, "pg_ts_template_is_visible", &[T::OID], T::BOOL, system::NOTHING),
+    stable(3778, "pg_tablespace_location", &[T::OID], T::TEXT, system::TABLESPACE_LOCATION),
     stable(3815, "pg_collation_is_visible", &[T::OID], T::BOOL, system::SYSTEMS_IS_VISIBLE),
     stable(3829, "pg_opfamily_is_visible", &[T::OID], T::BOOL, system::SYSTEMS_IS_VISIBLE),
     immutable(3943, "acldefault", &[T::CHAR, T::OID], T::TEXT_ARRAY, system::DEFAULT_RIGHTS),

@@ -3,6 +3,7 @@
 //! Elements are compared with `ValueRef::compare`. NULL equals NULL in a search for an element, but
 //! equals nothing in a containment test.
 
+pub(crate) mod assign;
 pub(crate) mod build;
 pub(crate) mod percentile;
 

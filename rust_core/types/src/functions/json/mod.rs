@@ -6,6 +6,7 @@
 pub mod pieces;
 pub(crate) mod records;
 pub(crate) mod rows;
+pub(crate) mod subscripts;
 
 use phantom_base::{Error, Result, sqlstate};
 
@@ -82,7 +83,9 @@ fn member(arguments: &[Datum], as_text: bool) -> Result<Datum> {
 fn element(arguments: &[Datum], as_text: bool) -> Result<Datum> {
     let found = match jsonb(&arguments[0]).view() {
         View::Array(items) => items.get(Int4::of(&arguments[1]).into()),
-        _ => None,
+        View::Object(_) => None,
+        // PostgreSQL stores a scalar as an array of one element.
+        _ => matches!(Int4::of(&arguments[1]), 0 | -1).then(|| jsonb(&arguments[0])),
     };
     Ok(part(found, as_text))
 }

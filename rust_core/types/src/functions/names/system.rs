@@ -55,6 +55,9 @@ pub(crate) const NOTHING: Kernel = Kernel::scalar(|_, _| Ok(Datum::Null));
 pub(crate) const SETTING: Kernel =
     Kernel::scalar(|_, _| Err(Error::unsupported("a setting in this place")));
 
+/// `pg_tablespace_location(oid)`: there are only the built-in tablespaces, whose location is empty.
+pub(crate) const TABLESPACE_LOCATION: Kernel = Kernel::scalar(|_, _| Ok(Datum::text("")));
+
 /// `pg_get_userbyid(oid)`
 pub(crate) const ROLE_NAME: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = oid_of(&arguments[0])?;

@@ -3,7 +3,8 @@
 pub(crate) mod amount;
 mod format;
 pub(crate) mod moment;
-pub(crate) mod template;
+pub(crate) mod reading;
+mod template;
 
 use phantom_base::{Error, Result, sqlstate};
 

@@ -4,14 +4,15 @@ use std::fmt::Write;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::reading::read;
 use super::template::{Case, Field, Piece, pieces};
-use crate::datetime::{Civil, civil_of_instant, days_of_civil, days_of_month, instant_of_local};
+use crate::datetime::{Civil, civil_of_instant, days_of_civil, instant_of_local};
 use crate::format::TO_STRING;
 use crate::functions::lanes::{Date, Float8, Kind, Span, Text, Timestamp, TimestampTz, by_row};
 use crate::functions::out_of_range;
 use crate::{Datum, Interval, Kernel, Meter};
 
-const MONTHS: [&str; 12] = [
+pub(super) const MONTHS: [&str; 12] = [
     "January",
     "February",
     "March",
@@ -25,16 +26,16 @@ const MONTHS: [&str; 12] = [
     "November",
     "December",
 ];
-const DAYS: [&str; 7] =
+pub(super) const DAYS: [&str; 7] =
     ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
-const ROMAN: [&str; 12] =
+pub(super) const ROMAN: [&str; 12] =
     ["I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII"];
-const SECONDS_PER_DAY: i64 = 86_400;
+
 const MICROS_PER_SECOND: i64 = 1_000_000;
 /// 1970-01-01 in seconds since 2000-01-01.
 const UNIX_EPOCH_SECONDS: f64 = -946_684_800.0;
 /// 2000-01-01 as a Julian day.
-const EPOCH_JULIAN_DAY: i64 = 2_451_545;
+pub(super) const EPOCH_JULIAN_DAY: i64 = 2_451_545;
 /// Characters of the longest name of a month or a day.
 const NAME_WIDTH: usize = 9;
 
@@ -92,7 +93,7 @@ fn write(moment: &Moment, template: &str, meter: &Meter) -> Result<Datum> {
     for piece in pieces(template) {
         match piece {
             Piece::Text(text, _) => out.push_str(&text),
-            Piece::Field { field, case, is_tight, ending } => {
+            Piece::Field { field, case, is_tight, ending, .. } => {
                 let start = out.len();
                 moment.field(field, (case, is_tight), &mut out)?;
                 let last = out[start..].chars().last();
@@ -285,263 +286,9 @@ fn is_of_calendar(field: Field) -> bool {
     )
 }
 
-/// What `to_timestamp` has read so far.
-#[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "independent fields of a template")]
-struct Read {
-    year: Option<i64>,
-    month: Option<i32>,
-    day: Option<i32>,
-    day_of_year: Option<i32>,
-    julian: Option<i64>,
-    hour: i64,
-    is_half: bool,
-    is_late: bool,
-    minute: i64,
-    second: i64,
-    second_of_day: i64,
-    micros: i64,
-    is_before_christ: bool,
-    /// The magnitude of the offset from UTC, if the text has one.
-    offset_s: Option<i32>,
-    is_west: bool,
-}
-
-struct Reader<'a> {
-    whole: &'a str,
-    rest: &'a str,
-    /// Characters that were passed over and are not of the template yet.
-    skipped: i64,
-}
-
-fn unreadable(message: String) -> Error {
-    Error::new(sqlstate::INVALID_DATETIME_FORMAT, message)
-}
-
-impl Reader<'_> {
-    /// A number of at most so many digits, or of all that are there where none could be of the next
-    /// field.
-    fn number(&mut self, name: &str, digits: usize, is_last: bool) -> Result<i64> {
-        self.rest = self.rest.trim_start();
-        let is_signed = self.rest.starts_with(['-', '+']) && is_last;
-        let start = usize::from(is_signed);
-        let count = self.rest[start..].bytes().take_while(u8::is_ascii_digit).count();
-        let taken = start + if is_last { count } else { count.min(digits) };
-        let (number, rest) = self.rest.split_at(taken);
-        if number.len() == start {
-            let shown: String = self.rest.chars().take(digits).collect();
-            let error = unreadable(format!("invalid value \"{shown}\" for \"{name}\""));
-            return Err(error.with_detail("Value must be an integer."));
-        }
-        self.rest = rest;
-        number.parse().map_err(|_| {
-            let message = format!("value for \"{name}\" in source string is out of range");
-            Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, message)
-        })
-    }
-
-    /// Which of some words stands next, by as many letters as are wanted.
-    fn word(&mut self, name: &str, words: &[&str], letters: usize) -> Result<usize> {
-        self.rest = self.rest.trim_start();
-        for (at, word) in words.iter().enumerate() {
-            let word = &word[..word.len().min(letters)];
-            if self.rest.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word)) {
-                self.rest = &self.rest[word.len()..];
-                return Ok(at);
-            }
-        }
-        let end = self.rest.find(char::is_whitespace).unwrap_or(self.rest.len());
-        let shown: String = self.rest[..end].chars().take(letters.max(3)).collect();
-        let error = unreadable(format!("invalid value \"{shown}\" for \"{name}\""));
-        Err(error
-            .with_detail("The given value did not match any of the allowed values for this field."))
-    }
-
-    /// Reads the sign of a zone offset and returns whether it is a minus. A separator of the template may have
-    /// consumed the minus already; it counts if more characters were skipped than the template has.
-    fn read_zone_sign(&mut self) -> bool {
-        if let Some(rest) = self.rest.strip_prefix(['-', '+']) {
-            return std::mem::replace(&mut self.rest, rest).starts_with('-');
-        }
-        self.skipped > 0 && self.whole[..self.whole.len() - self.rest.len()].ends_with('-')
-    }
-
-    /// Passes over blanks, which stand for characters of the template that follow.
-    fn skip_blanks(&mut self) {
-        let blanks = self.rest.len() - self.rest.trim_start().len();
-        self.rest = self.rest.trim_start();
-        self.skipped += blanks as i64;
-    }
-
-    /// Text of the template: a blank or a sign stands for any, or for none; any other character for one,
-    /// unless more than the template has was passed over before.
-    fn text(&mut self, text: &str, is_quoted: bool) {
-        let is_separator = |c: char| c.is_whitespace() || c.is_ascii_punctuation();
-        for c in text.chars() {
-            let Some(next) = self.rest.chars().next() else { return };
-            let takes = if !is_quoted && is_separator(c) {
-                self.skipped -= i64::from(!is_separator(next));
-                is_separator(next)
-            } else {
-                let has_skipped = self.skipped > 0;
-                self.skipped -= i64::from(has_skipped);
-                !has_skipped
-            };
-            if takes {
-                self.rest = &self.rest[next.len_utf8()..];
-            }
-        }
-    }
-}
-
-/// A two-digit year is the one nearest to 2020, as PostgreSQL has it.
-fn full_year(year: i64, digits: usize) -> i64 {
-    match (digits, year) {
-        (1..=2, 0..70) | (3, 100..520) => year + 2000,
-        (1..=2, 70..100) => year + 1900,
-        (3, 520..1000) => year + 1000,
-        _ => year,
-    }
-}
-
-fn read(text: &str, template: &str) -> Result<Read> {
-    let mut reader = Reader { whole: text, rest: text, skipped: 0 };
-    reader.skip_blanks();
-    let mut read = Read::default();
-    let pieces = pieces(template);
-    for (at, piece) in pieces.iter().enumerate() {
-        match piece {
-            Piece::Text(text, is_quoted) => reader.text(text, *is_quoted),
-            Piece::Field { field, ending, is_tight, .. } => {
-                // A field of digits that follows at once leaves this one its own.
-                let is_last = *is_tight || !matches!(pieces.get(at + 1), Some(Piece::Field { .. }));
-                reader.skip_blanks();
-                read.field(*field, is_last, &mut reader)?;
-                if ending.is_some() {
-                    reader.rest = reader.rest.get(2..).unwrap_or("");
-                }
-                reader.skipped = 0;
-                reader.skip_blanks();
-            }
-        }
-        if reader.rest.is_empty() {
-            break;
-        }
-    }
-    Ok(read)
-}
-
-impl Read {
-    fn field(&mut self, field: Field, is_last: bool, reader: &mut Reader<'_>) -> Result<()> {
-        match field {
-            Field::Hour12 => {
-                self.hour = reader.number("HH12", 2, is_last)?;
-                self.is_half = true;
-            }
-            Field::Hour24 => self.hour = reader.number("HH24", 2, is_last)?,
-            Field::Minute => self.minute = reader.number("MI", 2, is_last)?,
-            Field::Second => self.second = reader.number("SS", 2, is_last)?,
-            Field::SecondOfDay => self.second_of_day = reader.number("SSSS", 5, is_last)?,
-            Field::Fraction(digits) => {
-                let before = reader.rest.trim_start().len();
-                let value = reader.number("FF", digits, false)?;
-                let read = before - reader.rest.len();
-                self.micros = value * 10_i64.pow(6 - read.min(6) as u32);
-            }
-            Field::HalfOfDay(_) => {
-                let halves = ["AM", "PM", "A.M.", "P.M."];
-                self.is_late = reader.word("AM", &halves, 4)? % 2 == 1;
-                self.is_half = true;
-            }
-            Field::Era(_) => {
-                let eras = ["AD", "BC", "A.D.", "B.C."];
-                self.is_before_christ = reader.word("AD", &eras, 4)? % 2 == 1;
-            }
-            Field::Year(digits) | Field::IsoYear(digits) => {
-                let before = reader.rest.trim_start().len();
-                let value = reader.number("YYYY", digits, is_last)?;
-                let read = before - reader.rest.len();
-                let digits = if digits < 4 { read.min(4) } else { 4 };
-                self.year = Some(full_year(value, digits));
-            }
-            Field::YearWithComma => {
-                let thousands = reader.number("Y,YYY", 1, true)?;
-                reader.text(",", false);
-                self.year = Some(thousands * 1000 + reader.number("Y,YYY", 3, false)?);
-            }
-            Field::MonthName => self.month = Some(reader.word("MONTH", &MONTHS, 9)? as i32 + 1),
-            Field::MonthShort => self.month = Some(reader.word("MON", &MONTHS, 3)? as i32 + 1),
-            Field::MonthRoman => {
-                let longest_first: Vec<&str> = ROMAN.iter().rev().copied().collect();
-                self.month = Some(12 - reader.word("RM", &longest_first, 4)? as i32);
-            }
-            Field::Month => self.month = Some(reader.number("MM", 2, is_last)? as i32),
-            Field::Day => self.day = Some(reader.number("DD", 2, is_last)? as i32),
-            Field::DayOfYear => self.day_of_year = Some(reader.number("DDD", 3, is_last)? as i32),
-            Field::Julian => self.julian = Some(reader.number("J", 7, is_last)?),
-            Field::DayName => drop(reader.word("DAY", &DAYS, 9)?),
-            Field::DayShort => drop(reader.word("DY", &DAYS, 3)?),
-            Field::DayOfWeek | Field::IsoDayOfWeek | Field::Quarter => {
-                reader.number("D", 1, is_last)?;
-            }
-            Field::ZoneHour => {
-                self.is_west = reader.read_zone_sign();
-                let hours = reader.number("TZH", 2, false)? as i32;
-                self.offset_s = Some(hours * 3600 + self.offset_s.unwrap_or(0) % 3600);
-            }
-            Field::ZoneMinute => {
-                let minutes = reader.number("TZM", 2, false)? as i32;
-                self.offset_s = Some(self.offset_s.unwrap_or(0) / 3600 * 3600 + minutes * 60);
-            }
-            _ => return Err(Error::unsupported(format!("reading {field:?} by a template"))),
-        }
-        Ok(())
-    }
-
-    /// The day and the microseconds since its midnight.
-    fn finish(&self, text: &str) -> Result<(i64, i64)> {
-        let wrong = || {
-            let message = format!("date/time field value out of range: \"{text}\"");
-            Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, message)
-        };
-        let mut hour = self.hour;
-        if self.is_half {
-            if !(1..=12).contains(&hour) {
-                let message = format!("hour \"{hour}\" is invalid for the 12-hour clock");
-                return Err(unreadable(message)
-                    .with_hint("Use the 24-hour clock, or give an hour between 1 and 12."));
-            }
-            hour = hour % 12 + if self.is_late { 12 } else { 0 };
-        }
-        let is_valid = (0..24).contains(&hour)
-            && (0..60).contains(&self.minute)
-            && (0..60).contains(&self.second)
-            && (0..SECONDS_PER_DAY).contains(&self.second_of_day);
-        if !is_valid {
-            return Err(wrong());
-        }
-        let seconds = hour * 3600 + self.minute * 60 + self.second + self.second_of_day;
-        let time = seconds * MICROS_PER_SECOND + self.micros;
-        if let Some(julian) = self.julian {
-            return Ok((julian - EPOCH_JULIAN_DAY, time));
-        }
-        let year = i32::try_from(self.year.unwrap_or(0)).map_err(|_| wrong())?;
-        // The year 0 is none, and stands for 1 BC.
-        let year = if self.is_before_christ && year > 0 { 1 - year } else { year };
-        if let Some(day) = self.day_of_year {
-            return Ok((days_of_civil(year, 1, 1) + i64::from(day) - 1, time));
-        }
-        let (month, day) = (self.month.unwrap_or(1), self.day.unwrap_or(1));
-        if !(1..=12).contains(&month) || !(1..=days_of_month(year, month)).contains(&day) {
-            return Err(wrong());
-        }
-        Ok((days_of_civil(year, month, day), time))
-    }
-}
-
 by_row! {
     TO_DATE(Text, Text) -> Date = |text, template| {
-        let (days, _) = read(text, template)?.finish(text)?;
+        let (days, _) = read(text, template)?.moment(text)?;
         let in_range = i32::try_from(days).ok().filter(|_| crate::datetime::date_in_range(days));
         in_range.ok_or_else(|| {
             let message = format!("date out of range: \"{text}\"");
@@ -565,11 +312,11 @@ by_row! {
 pub(crate) const TO_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
     let text = Text::of(&arguments[0]);
     let read = read(text, Text::of(&arguments[1]))?;
-    let (days, time) = read.finish(text)?;
+    let (days, time) = read.moment(text)?;
     let civil = Civil::of_micros(time);
     let Civil { year, month, day, .. } = Civil::of_days(days);
     let local = Civil { year, month, day, ..civil };
-    let instant = match read.offset_s.map(|seconds| if read.is_west { -seconds } else { seconds }) {
+    let instant = match read.offset_s(text)? {
         Some(offset) => crate::datetime::instant_of_civil(&local, offset),
         None => instant_of_local(&local, &cx.format.time_zone),
     };
@@ -577,5 +324,5 @@ pub(crate) const TO_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
         let message = format!("timestamp out of range: \"{text}\"");
         Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, message)
     })?;
-    Ok(Datum::TimestampTz(instant))
+    Ok(Datum::TimestampTz(read.rounded(instant)))
 });

@@ -80,6 +80,8 @@ pub(crate) enum Piece {
     Text(String, bool),
     Field {
         field: Field,
+        /// Its keyword, in upper case.
+        word: &'static str,
         case: Case,
         /// `FM`: without blanks and zeros before it.
         is_tight: bool,
@@ -111,7 +113,7 @@ const WORDS: &[(&str, Field)] = &[
 ];
 
 /// The word at the start of a text, large or small, or with a large first letter where it is a name.
-fn word(text: &str) -> Option<(usize, Field, Case)> {
+fn word(text: &str) -> Option<(&'static str, Field, Case)> {
     WORDS.iter().find_map(|(word, field)| {
         let start = text.get(..word.len())?;
         let lower = word.to_ascii_lowercase();
@@ -125,7 +127,7 @@ fn word(text: &str) -> Option<(usize, Field, Case)> {
             _ if is_name && is_title(start, word, &lower) => Case::Title,
             _ => return None,
         };
-        Some((word.len(), *field, case))
+        Some((*word, *field, case))
     })
 }
 
@@ -146,8 +148,8 @@ pub(crate) fn pieces(template: &str) -> Vec<Piece> {
             is_tight |= prefix(behind, "FM");
             behind = &behind[2..];
         }
-        if let Some((length, field, case)) = word(behind) {
-            rest = &behind[length..];
+        if let Some((word, field, case)) = word(behind) {
+            rest = &behind[word.len()..];
             let ending = match rest.get(..2) {
                 Some("TH") => Some(Case::Upper),
                 Some("th") => Some(Case::Lower),
@@ -156,7 +158,7 @@ pub(crate) fn pieces(template: &str) -> Vec<Piece> {
             if ending.is_some() {
                 rest = &rest[2..];
             }
-            out.push(Piece::Field { field, case, is_tight, ending });
+            out.push(Piece::Field { field, word, case, is_tight, ending });
             continue;
         }
         if prefix(rest, "FX") && out.is_empty() {

@@ -5,25 +5,23 @@
 //! - A row may refer to a later one, so self-referencing foreign keys are checked after the last
 //!   INSERT.
 //! - After an error, the client's remaining data is discarded.
-//! - COPY is supported only in the simple protocol, which is how client libraries send it.
+//! - In the extended protocol, Sync is ignored until the data have ended, and the next one commits.
 
 mod reader;
 mod writer;
 
-use std::collections::VecDeque;
-
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_sql::copy::{Copy, CopyFormat, CopyWith};
+use phantom_sql::copy::{Copy, CopyFormat, CopyWith, Forced, Header};
 use phantom_sql::settings::{Constraints, Encoding};
 use phantom_sql::statement::Prepared;
 use phantom_sql::{foreign_keys, needs};
 use phantom_types::{Batch, Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
-use super::activity::Activity;
+use super::activity::{Activity, After};
 use super::codec::{self, Frontend};
 use super::encoding::{decode_value, encode_tail};
-use super::message::{Outcome, Piece, Request};
+use super::message::{Outcome, Request};
 use super::session::PgSession;
 use reader::Reader;
 
@@ -42,8 +40,7 @@ const SHOWN_MAX: usize = 100;
 /// The state of a COPY FROM STDIN.
 pub(super) struct Incoming {
     copy: Arc<Copy>,
-    /// The statements after it.
-    rest: VecDeque<Piece>,
+    after: After,
     reader: Reader,
     encoding: Encoding,
     /// Values of the rows that wait.
@@ -68,7 +65,9 @@ pub(super) struct Incoming {
 #[derive(Debug)]
 pub(super) struct Outgoing {
     copy: Arc<Copy>,
-    rest: VecDeque<Piece>,
+    after: After,
+    /// For each column, whether `FORCE_QUOTE` applies.
+    quoted: Vec<bool>,
     statement: Option<Arc<Prepared>>,
     /// Bytes that begin the next message: drivers expect the binary header together with the first row.
     prefix: &'static [u8],
@@ -122,20 +121,20 @@ impl Incoming {
 }
 
 impl PgSession {
-    /// Starts a COPY from a simple query.
-    pub(super) fn begin_copy(&mut self, copy: Arc<Copy>, rest: VecDeque<Piece>) {
+    /// Starts a COPY.
+    pub(super) fn begin_copy(&mut self, copy: Arc<Copy>, after: After) {
         let CopyWith::Table { columns, need, .. } = &copy.with else {
             let CopyWith::Query(text) = &copy.with else { unreachable!("matched above") };
             let request = Request::Prepare { text: text.as_str().into(), parameter_types: vec![] };
             let prefix =
                 if copy.form.format == CopyFormat::Binary { writer::BINARY_HEAD } else { &[] };
-            let outgoing = Outgoing { copy, rest, statement: None, prefix };
+            let outgoing = Outgoing { copy, after, quoted: Vec::new(), statement: None, prefix };
             self.ask(request, Activity::CopyingOut(outgoing));
             return;
         };
         // Check privileges before the client sends its data.
         if let Err(error) = needs::check(&[*need], &self.settings.format().names) {
-            self.fail_simple(&error, 0);
+            self.fail(&error, &after);
             return;
         }
         let is_binary = copy.form.format == CopyFormat::Binary;
@@ -146,7 +145,7 @@ impl PgSession {
         let reader = Reader::new(copy.form.clone(), names, encoding);
         self.incoming = Some(Box::new(Incoming {
             copy,
-            rest,
+            after,
             reader,
             encoding,
             values: Vec::new(),
@@ -190,8 +189,8 @@ impl PgSession {
 
     /// Aborts the COPY and the rest of its query string.
     pub(super) fn fail_copy(&mut self, error: &Error) {
-        self.incoming = None;
-        self.fail_simple(error, 0);
+        let incoming = self.incoming.take().expect("the caller looked");
+        self.fail(error, &incoming.after);
     }
 
     /// Reads rows, inserts them when there are many, and ends where the data do.
@@ -248,7 +247,7 @@ impl PgSession {
             self.run_steps(&[check], Activity::CopyingIn);
         } else if rows == 0 && incoming.is_all {
             let incoming = self.incoming.take().expect("it is there");
-            self.piece_done(format!("COPY {}", incoming.copied), incoming.rest);
+            self.command_done(format!("COPY {}", incoming.copied), incoming.after);
         } else if incoming.is_full() || incoming.is_all {
             match incoming.insert.clone() {
                 Some((of, insert)) if of == rows => self.insert_copied(insert),
@@ -326,57 +325,70 @@ impl PgSession {
     }
 
     /// Handles an outcome of the query of a COPY TO.
-    pub(super) fn copying_out_outcome(&mut self, outgoing: Outgoing, outcome: Outcome) {
-        let Outgoing { copy, rest, statement, mut prefix } = outgoing;
-        let is_binary = copy.form.format == CopyFormat::Binary;
-        match (outcome, statement) {
-            (Outcome::Prepared(query, _), None) => {
-                if let Some(error) = query.plan_error.as_ref() {
-                    return self.fail_simple(error, 0);
+    pub(super) fn copying_out_outcome(&mut self, mut outgoing: Outgoing, outcome: Outcome) {
+        match outcome {
+            Outcome::Prepared(query, _) if outgoing.statement.is_none() => {
+                if let Err(error) = self.begin_copy_data(&mut outgoing, &query) {
+                    return self.fail(&error, &outgoing.after);
                 }
-                let columns = query.columns.len();
-                codec::write_message(&mut self.out, b'H', |out| head(is_binary, columns, out));
-                if copy.form.has_header {
-                    let names: Vec<&str> =
-                        query.columns.iter().map(|column| column.name.as_str()).collect();
-                    let mut line = Vec::new();
-                    writer::write_header(&copy.form, &names, &mut line);
-                    if let Err(error) = encode_tail(self.copy_encoding(&copy), None, &mut line, 0) {
-                        return self.fail_simple(&error, 0);
-                    }
-                    self.copy_data(&line);
-                }
-                let request = self.run_request(query.clone(), Vec::new(), rest.is_empty());
-                let outgoing = Outgoing { copy, rest, statement: Some(query), prefix };
+                let is_last = matches!(&outgoing.after, After::Pieces(rest) if rest.is_empty());
+                let request = self.run_request(query.clone(), Vec::new(), is_last);
+                outgoing.statement = Some(query);
                 self.ask(request, Activity::CopyingOut(outgoing));
             }
-            (Outcome::Rows(batch), statement) => {
-                if let Err(error) = self.copy_batch(&copy, &batch, &mut prefix) {
+            Outcome::Rows(batch) => {
+                if let Err(error) = self.copy_batch(&mut outgoing, &batch) {
                     self.tell(Request::Stop);
-                    return self.fail_simple(&error, 0);
+                    return self.fail(&error, &outgoing.after);
                 }
-                let outgoing = Outgoing { copy, rest, statement, prefix };
                 self.ask(Request::More, Activity::CopyingOut(outgoing));
             }
-            (Outcome::Done { rows, notices }, _) => {
+            Outcome::Done { rows, notices } => {
                 self.notices(&notices);
-                if is_binary {
-                    self.copy_data(&[prefix, writer::BINARY_END].concat());
+                if outgoing.copy.form.format == CopyFormat::Binary {
+                    self.copy_data(&[outgoing.prefix, writer::BINARY_END].concat());
                 }
                 codec::write_message(&mut self.out, b'c', |_| {});
-                self.piece_done(format!("COPY {rows}"), rest);
+                self.command_done(format!("COPY {rows}"), outgoing.after);
             }
-            (Outcome::Failed(error), _) => self.fail_simple(&error.with_position(0), 0),
-            (outcome, _) => panic!("the query of a COPY was answered with {outcome:?}"),
+            Outcome::Failed(error) => self.fail(&error.with_position(0), &outgoing.after),
+            outcome => panic!("the query of a COPY was answered with {outcome:?}"),
         }
     }
 
-    fn copy_batch(&mut self, copy: &Copy, batch: &Batch, prefix: &mut &[u8]) -> Result<()> {
+    /// Sends `CopyOutResponse` and the header line, once the columns are known.
+    fn begin_copy_data(&mut self, outgoing: &mut Outgoing, query: &Prepared) -> Result<()> {
+        query.plan_error.clone().map_or(Ok(()), Err)?;
+        let form = &outgoing.copy.form;
+        let names: Vec<&str> = query.columns.iter().map(|column| column.name.as_str()).collect();
+        let forced = form.forced.quote.as_ref();
+        if let Some(name) =
+            forced.into_iter().flatten().find(|name| !names.contains(&name.as_str()))
+        {
+            return Err(Error::new(
+                sqlstate::UNDEFINED_COLUMN,
+                format!("column \"{name}\" does not exist"),
+            ));
+        }
+        outgoing.quoted = names.iter().map(|name| Forced::applies(forced, name)).collect();
+        let is_binary = form.format == CopyFormat::Binary;
+        codec::write_message(&mut self.out, b'H', |out| head(is_binary, names.len(), out));
+        if form.header != Header::Absent {
+            let mut line = Vec::new();
+            writer::write_header(form, &names, &mut line);
+            encode_tail(self.copy_encoding(&outgoing.copy), None, &mut line, 0)?;
+            self.copy_data(&line);
+        }
+        Ok(())
+    }
+
+    fn copy_batch(&mut self, outgoing: &mut Outgoing, batch: &Batch) -> Result<()> {
+        let Outgoing { copy, quoted, prefix, .. } = outgoing;
         let (session, encoding) = (self.settings.format().clone(), self.copy_encoding(copy));
         for row in 0..batch.len() {
             codec::try_write_message(&mut self.out, b'd', |out| {
                 out.extend_from_slice(std::mem::take(prefix));
-                writer::write_row(&copy.form, (&session, encoding), (batch, row), out)
+                writer::write_row((&copy.form, quoted), (&session, encoding), (batch, row), out)
             })?;
         }
         Ok(())
@@ -429,16 +441,18 @@ mod tests {
             format,
             delimiter: b',',
             null,
-            has_header: false,
+            header: Header::Absent,
+            forced: Forced::default(),
             quote: b'"',
             escape: b'"',
             encoding: None,
         };
         let need = Need { of: 0, rights: 0, any: false, by: None };
         let columns = vec![("a".into(), TypeId::INT4)];
-        let with = CopyWith::Table { name: ("public".into(), "t".into()), columns, need };
+        let with =
+            CopyWith::Table { name: ("public".into(), "t".into()), columns, need, filter: None };
         let mut session = started();
-        session.begin_copy(Arc::new(Copy { form, with }), VecDeque::new());
+        session.begin_copy(Arc::new(Copy { form, with }), After::Message);
         let mut data = Vec::new();
         codec::write_message(&mut data, b'd', |out| out.extend(b"1\n".repeat(5 * ROWS_MAX)));
         session.feed(&data.repeat(2));

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_sql::copy::{CopyForm, CopyFormat};
+use phantom_sql::copy::{CopyForm, CopyFormat, Forced, Header};
 use phantom_sql::settings::Encoding;
 use phantom_types::codec::row::ROW_BYTES_MAX;
 
@@ -93,8 +93,11 @@ impl Reader {
             return self.next_binary(is_all);
         }
         if !self.has_begun {
-            if self.form.has_header && self.line(is_all)?.is_none() {
-                return Ok(None);
+            if self.form.header != Header::Absent {
+                let Some((from, to)) = self.line(is_all)? else { return Ok(None) };
+                if self.form.header == Header::Match {
+                    self.check_header(&decode(self.encoding, &self.buffer[from..to])?)?;
+                }
             }
             self.has_begun = true;
         }
@@ -110,14 +113,55 @@ impl Reader {
             self.has_ended = true;
             return Ok(None);
         }
+        let mut fields = self.checked(self.fields(line)?)?;
+        let Forced { not_null, null, .. } = &self.form.forced;
+        if not_null.is_some() || null.is_some() {
+            let marker = self.form.null.as_bytes();
+            for (field, name) in fields.iter_mut().zip(&self.columns) {
+                match field {
+                    None if Forced::applies(not_null.as_ref(), name) => {
+                        *field = Some(marker.into())
+                    }
+                    Some(value) if **value == *marker && Forced::applies(null.as_ref(), name) => {
+                        *field = None
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Ok(Some(fields))
+    }
+
+    fn fields<'a>(&self, line: &'a [u8]) -> Result<Fields<'a>> {
         let is_csv = self.form.format == CopyFormat::Csv;
         let is_plain = !line.contains(if is_csv { &self.form.quote } else { &b'\\' });
-        let fields = match self.form.format {
+        Ok(match self.form.format {
             _ if is_plain => self.plain_fields(line),
             CopyFormat::Csv => csv_fields(line, &self.form)?,
             _ => text_fields(line, &self.form),
-        };
-        self.checked(fields).map(Some)
+        })
+    }
+
+    /// HEADER MATCH: the line must name the copied columns, in their order.
+    fn check_header(&self, line: &[u8]) -> Result<()> {
+        let (names, wanted) = (self.fields(line)?, self.columns.len());
+        if names.len() != wanted {
+            return Err(bad(format!(
+                "wrong number of fields in header line: got {}, expected {wanted}",
+                names.len()
+            )));
+        }
+        for (number, (name, column)) in (1..).zip(names.iter().zip(&self.columns)) {
+            let got = match name {
+                Some(name) if **name == *column.as_bytes() => continue,
+                Some(name) => format!("\"{}\"", String::from_utf8_lossy(name)),
+                None => format!("null value (\"{}\")", self.form.null),
+            };
+            return Err(bad(format!(
+                "column name mismatch in header line field {number}: got {got}, expected \"{column}\""
+            )));
+        }
+        Ok(())
     }
 
     /// The values of a line without quotes or backslashes, which most are: they are read where they lie.
@@ -395,7 +439,8 @@ mod tests {
             format,
             delimiter,
             null: null.into(),
-            has_header: false,
+            header: Header::Absent,
+            forced: Forced::default(),
             quote,
             escape,
             encoding: None,
@@ -451,7 +496,7 @@ mod tests {
 
     #[test]
     fn csv_has_quotes() {
-        let csv = CopyForm { has_header: true, ..form(CopyFormat::Csv) };
+        let csv = CopyForm { header: Header::Present, ..form(CopyFormat::Csv) };
         let found = rows(&csv, 2, b"a,b\n1,\"x\"\"y,\nz\"\n,\"\"\n").unwrap();
         assert_eq!(found, [some(&["1", "x\"y,\nz"]), some(&["NULL", ""])]);
         let error = rows(&csv, 2, b"a,b\n1,\"x").unwrap_err();

@@ -12,12 +12,12 @@ pub const BINARY_HEAD: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 /// The binary trailer.
 pub const BINARY_END: &[u8] = &[0xFF, 0xFF];
 
-/// Appends a row of a batch.
+/// Appends a row of a batch. `quoted` says which columns of CSV are always quoted.
 ///
 /// # Errors
 /// `22P05` for a value that the encoding cannot hold.
 pub fn write_row(
-    form: &CopyForm,
+    (form, quoted): (&CopyForm, &[bool]),
     (session, encoding): (&SessionFormat, Encoding),
     (batch, row): (&Batch, usize),
     out: &mut Vec<u8>,
@@ -44,7 +44,9 @@ pub fn write_row(
             ValueRef::Text(value) => text.push_str(value),
             value => format::write_text(value, session, &mut text),
         }
-        if form.format == CopyFormat::Csv {
+        if quoted.get(at) == Some(&true) {
+            write_quoted(form, &text, out);
+        } else if form.format == CopyFormat::Csv {
             write_csv(form, &text, batch.columns().len() == 1, out);
         } else {
             write_escaped(form, &text, out);
@@ -112,8 +114,12 @@ fn write_csv(form: &CopyForm, text: &str, is_alone: bool, out: &mut Vec<u8>) {
     let is_special = |byte| [form.delimiter, form.quote, b'\n', b'\r'].contains(&byte);
     if text != form.null && !text.bytes().any(is_special) && !(is_alone && text == "\\.") {
         out.extend_from_slice(text.as_bytes());
-        return;
+    } else {
+        write_quoted(form, text, out);
     }
+}
+
+fn write_quoted(form: &CopyForm, text: &str, out: &mut Vec<u8>) {
     out.push(form.quote);
     for byte in text.bytes() {
         if byte == form.quote || byte == form.escape {

@@ -30,6 +30,10 @@ impl PgSession {
     pub(in crate::pg) fn steps_of(&self, utility: &Utility) -> Vec<Step> {
         let step = match utility {
             Utility::Vacuum { steps, .. } => return steps.clone(),
+            Utility::ImportSnapshot(name) => {
+                let name = name.replace('\'', "''");
+                Some(Step::of(format!("SELECT WHERE phantom.import_snapshot('{name}') IS NULL")))
+            }
             Utility::Constraints { named, deferred: false } => {
                 let mut owed = self.transaction.owed.clone();
                 owed.retain(|oid| named.as_ref().is_none_or(|named| named.contains(oid)));

@@ -11,7 +11,7 @@ mod due;
 use std::collections::VecDeque;
 
 use phantom_base::Error;
-use phantom_sql::schema::Step;
+use phantom_sql::schema::{SchemaChange, Step};
 use phantom_sql::statement::{Body, Prepared};
 
 use super::activity::Activity;
@@ -78,7 +78,7 @@ impl PgSession {
         let left: VecDeque<Step> = change.steps().iter().cloned().collect();
         // The steps of a call are not known yet.
         let is_call = statement.returns_rows();
-        let has_some = is_call || !left.is_empty();
+        let has_some = matches!(change, SchemaChange::Distribution(_)) || !left.is_empty();
         let reads_newest = change.reads_newest_rows();
         let steps = Steps { left, is_call, of: Activity::None, notices: Vec::new(), reads_newest };
         self.steps = has_some.then(|| Box::new(steps));

@@ -31,21 +31,7 @@ impl PgSession {
     /// Runs a utility statement, and returns its rows of text.
     pub(super) fn run_utility(&mut self, utility: &Utility) -> Result<Vec<Vec<String>>> {
         match utility {
-            Utility::Set { name, value, local } => {
-                if *local {
-                    self.warn_outside_block("SET LOCAL");
-                }
-                if value.is_none() {
-                    self.warn_of_reset(name);
-                }
-                self.change_settings(|settings| {
-                    if *local {
-                        settings.set_local(name, value.as_deref())
-                    } else {
-                        settings.set(name, value.as_deref())
-                    }
-                })?;
-            }
+            Utility::Set { name, value, local } => self.set(name, value.as_deref(), *local)?,
             Utility::SetModes { session, modes } => self.set_modes(*session, modes)?,
             Utility::Transaction(_)
             | Utility::Prepare { .. }
@@ -93,7 +79,12 @@ impl PgSession {
             Utility::Notify(channel, payload) => {
                 self.notifications.notify(Notification::new(channel, payload)?)?;
             }
-            Utility::Maintain(_) | Utility::Discard(Discard::Plans | Discard::Temp) => {}
+            Utility::Triggers { table, are_enabled } => {
+                self.change_settings(|settings| settings.switch_triggers(*table, *are_enabled))?;
+            }
+            Utility::ImportSnapshot(_)
+            | Utility::Maintain(_)
+            | Utility::Discard(Discard::Plans | Discard::Temp) => {}
             Utility::Deallocate(None) => self.statements.clear(),
             Utility::Deallocate(Some(name)) => {
                 if self.statements.remove(name).is_none() {
@@ -104,6 +95,19 @@ impl PgSession {
             }
         }
         Ok(Vec::new())
+    }
+
+    /// SET, or SET LOCAL.
+    fn set(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {
+        if local {
+            self.warn_outside_block("SET LOCAL");
+        }
+        if value.is_none() {
+            self.warn_of_reset(name);
+        }
+        self.change_settings(|settings| {
+            if local { settings.set_local(name, value) } else { settings.set(name, value) }
+        })
     }
 
     /// The step that drops temporary tables for DISCARD ALL, if the session uses any.
@@ -130,9 +134,13 @@ impl PgSession {
                 assert_eq!(fact, Fact::Pid, "the driver knows the others");
                 Ok(self.identity.pid.to_string())
             }
+            Wish::ExportSnapshot | Wish::ImportSnapshot(_) => {
+                unreachable!("the driver has the snapshots")
+            }
             Wish::Drawn(sequence) => {
                 let (values, last) = &self.drawn;
-                let value = sequence.or(*last).and_then(|sequence| values.get(&sequence));
+                let last = last.filter(|oid| self.settings.format().names.name_of(*oid).is_some());
+                let value = sequence.or(last).and_then(|sequence| values.get(&sequence));
                 value.map(i64::to_string).ok_or_else(|| {
                     let name = sequence.and_then(|oid| self.settings.format().names.name_of(oid));
                     let what = match (sequence, name) {
@@ -196,6 +204,7 @@ impl PgSession {
             if with_role {
                 // This ends SET ROLE too.
                 settings.set("session_authorization", None)?;
+                settings.enable_triggers();
             }
             settings.reset_all();
             Ok(())

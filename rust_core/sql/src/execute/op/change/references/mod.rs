@@ -249,9 +249,15 @@ impl References {
                 }
                 let values = |row: &Vec<Datum>| encoded(row, &foreign_key.parent_columns);
                 let was = values(old);
+                // CASCADE also passes on a key that is equal and written otherwise, as 1.0 and 1.00.
+                let is_rewritten = |new: &Vec<Datum>| {
+                    how == Referential::Cascade
+                        && !is_identical(old, new, &foreign_key.parent_columns)
+                };
                 if foreign_key.parent == table.oid
                     && was.is_some()
-                    && changed.new.as_ref().and_then(values) != was
+                    && (changed.new.as_ref().and_then(values) != was
+                        || changed.new.as_ref().is_some_and(is_rewritten))
                 {
                     searches.push((*child, at));
                 }
@@ -575,6 +581,18 @@ fn encoded(row: &[Datum], columns: &[u16]) -> Option<Vec<u8>> {
         codec::key::encode_column(value, &mut key);
     }
     Some(key)
+}
+
+/// Whether two rows have the same bytes in some columns.
+fn is_identical(one: &[Datum], other: &[Datum], columns: &[u16]) -> bool {
+    let bytes = |row: &[Datum], column: u16| {
+        let mut bytes = Vec::new();
+        if let Some(value) = row.get(usize::from(column) - 1).filter(|value| !value.is_null()) {
+            format::write_binary(value, &mut bytes);
+        }
+        bytes
+    };
+    columns.iter().all(|column| bytes(one, *column) == bytes(other, *column))
 }
 
 /// A row with the values that its parent has got.

@@ -9,10 +9,22 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from phantomdb.base.errors import NotSupported, PhantomError, Refused, Remark
+from phantomdb.base.errors import NotSupported, PhantomError, Remark
+from phantomdb.catalog.alter import rules
+from phantomdb.catalog.alter.rules import (
+    Altered,
+    Others,
+    has_constraint,
+    place,
+    with_column,
+    without_key,
+)
 from phantomdb.catalog.decisions import (
     SUCCESS,
     Decision,
+    DuplicateColumn,
+    DuplicateObject,
+    InvalidDefinition,
     UndefinedColumn,
     UndefinedObject,
     UndefinedTable,
@@ -20,13 +32,11 @@ from phantomdb.catalog.decisions import (
     skipped,
 )
 from phantomdb.catalog.descriptors import (
-    SERIAL,
     Check,
     Column,
     Comment,
     Descriptor,
     Index,
-    SequenceOptions,
     Table,
 )
 from phantomdb.catalog.distribution import tables as distribution
@@ -42,6 +52,7 @@ from phantomdb.catalog.foreign_keys import (
 )
 from phantomdb.catalog.indexes import (
     NewIndex,
+    RenameIndex,
     checked_free,
     find_index,
     renamed_index,
@@ -52,22 +63,6 @@ from phantomdb.catalog.views import readers, readers_of_column
 
 #: PostgreSQL's bound of a table, dropped columns among them.
 COLUMNS_MAX = 1_600
-
-
-class DuplicateColumn(PhantomError, sqlstate="42701"):
-    """The table has a column of that name."""
-
-
-class DuplicateObject(PhantomError, sqlstate="42710"):
-    """The table has a constraint of that name."""
-
-
-class WrongSyntax(PhantomError, sqlstate="42601"):
-    """Another statement does that."""
-
-
-class InvalidDefinition(PhantomError, sqlstate="42P16"):
-    """A table cannot be like that."""
 
 
 class TooManyColumns(PhantomError, sqlstate="54011"):
@@ -85,6 +80,18 @@ def _checked(name: str, table: Table | None) -> Table:
     if table.kind != "table" or table.name != name:
         raise WrongObjectType(f'"{name}" is not a table')
     return table
+
+
+def _checked_for(name: str, table: Table | None, kinds: set[str]) -> Table:
+    """Return the relation that ALTER TABLE names, or its table if that is an index."""
+    if table is not None and table.name != name and kinds <= {"comment", "rename"}:
+        return table
+    if table is not None and table.name == name:
+        if kinds <= _OF_ANY or (table.view is not None and kinds == {"rename_column"}):
+            return table
+        if table.view is not None and kinds == {"set_default"}:
+            raise NotSupported("a DEFAULT of a view's column is not supported")
+    return _checked(name, table)
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,8 +184,7 @@ class AlterTable:
         """How many unused numbers it takes, for what is added."""
         kinds = [kind for kind, *_ in self.actions]
         # Rows under other keys have other entries.
-        moves = not _MOVING.isdisjoint(kinds)
-        moved = self.there[0].indexes if moves and self.there[0] else ()
+        moved = self.there[0].indexes if "move_rows" in kinds and self.there[0] else ()
         return sum(_NUMBERS.get(kind, 0) for kind in kinds) + len(moved)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
@@ -189,15 +195,19 @@ class AlterTable:
         if before is not None and not self.actions:
             return Decision()  # What is said of a sequence too, as its owner.
         kinds = {kind for kind, *_ in self.actions}
-        is_index = before is not None and before.name != name
-        if before is None or not kinds <= _OF_ANY or (is_index and kinds != {"comment"}):
-            before = _checked(name, before)
+        before = _checked_for(name, before, kinds)
+        if before.name != name and kinds == {"rename"}:
+            return RenameIndex(name, self.names[1], self.if_exists, self.there).decide(numbers)
         checked_free(self.names[1:], self.there[1:])
         draft = Draft([*self.related, before])
         remarks: list[Remark] = []
         unused, keys = iter(numbers), iter(self.foreign_keys)
         changed: dict[int, Descriptor | None] = {}
+        grouping: list[Table] = []
         for kind, *fields in self.actions:
+            if kind == "key_is_used_by":
+                grouping = [it for it in self.related if it.oid in fields[0]]
+                continue
             table, remark = draft.get(before.oid) or before, None
             # What is said at the end is about other tables.
             cascades = kind in ("drop_column", "drop_constraint") and fields.pop()
@@ -212,7 +222,7 @@ class AlterTable:
                     now, remark, *others = _ACTIONS[kind](table, *fields, *own)
                     for other in others:
                         changed |= other
-            if kind in _MOVING:
+            if kind == "move_rows":
                 now = _with_new_entries(now, before.indexes, unused)
             remarks += [] if remark is None else [remark]
             if now == table:
@@ -223,7 +233,9 @@ class AlterTable:
                 _check_unread(self.related, table, fields[0])
             draft.put(now)
             if kind in ("drop_column", "drop_constraint"):
-                remarks += _release(draft, self.related, table, kind, fields[0], cascades=cascades)
+                remarks += _release(
+                    draft, self.related, table, kind, fields[0], grouping, cascades=cascades
+                )
             if kind == "drop_column":
                 gone = [it for it in self.related if changed.get(it.oid, it) is None]
                 _check_undrawn(draft, self.related, gone, f"column {fields[0]} of table {name}")
@@ -250,7 +262,7 @@ def _views_of(related: Sequence[Table], table: Table, at: int) -> list[tuple[Tab
 
 def _check_unread(related: Sequence[Table], table: Table, name: str) -> None:
     """Refuse another type of a column that a view reads."""
-    for view in readers_of_column(related, table, _place(table, name) + 1):
+    for view in readers_of_column(related, table, place(table, name) + 1):
         raise NotSupported(
             "cannot alter type of a column used by a view or rule",
             detail=f'rule _RETURN on view {view.name} depends on column "{name}"',
@@ -266,9 +278,19 @@ def _check_undrawn(
 
 
 def _release(
-    draft: Draft, related: Sequence[Table], before: Table, kind: str, name: str, *, cascades: bool
+    draft: Draft,
+    related: Sequence[Table],
+    before: Table,
+    kind: str,
+    name: str,
+    grouping: Sequence[Table],
+    *,
+    cascades: bool,
 ) -> list[Remark]:
-    """Drop the views, foreign keys and generated columns that need a column or constraint."""
+    """Drop the views, foreign keys and generated columns that need a column or constraint.
+
+    `grouping` are the views that rely on the primary key.
+    """
     table = draft.get(before.oid) or before
     what = f"constraint {name} on table {table.name}"
     on = f"index {name}"
@@ -276,35 +298,21 @@ def _release(
     columns = []
     if kind == "drop_column":
         what = on = f"column {name} of table {table.name}"
-        at = _place(before, name)
+        at = place(before, name)
         generated = before.generated_from(at)
         columns = [
             (f"column {before.columns[it].name} of table {table.name}", on) for it in generated
         ]
         views = {it[0].oid: it for of in (at, *generated) for it in _views_of(related, before, of)}
     lost = [it for it in draft.references(table) if not has_key_over(table, it[1].parent_columns)]
+    if before.primary_key and not table.primary_key:
+        key = f"constraint {before.primary_key_name} on table {table.name}"
+        views |= {view.oid: (view, key) for view in grouping}
+        views |= {it.oid: (it, f"view {read.name}") for it, read in readers(related, grouping)}
     found = list(views.values())
     return release(
         draft, lost, what, lambda _: on, cascades=cascades, views=found, defaults=columns
     )
-
-
-#: What becomes of other tables and of sequences, by their numbers.
-Others = dict[int, Table | None]
-#: A table after an action, what is told of it, and what else comes or goes.
-Altered = tuple[Table, Remark | None] | tuple[Table, Remark | None, Others]
-
-
-def _place(table: Table, name: str) -> int:
-    at = table.find(name)
-    if at is None:
-        raise UndefinedColumn(f'column "{name}" of relation "{table.name}" does not exist')
-    return at
-
-
-def _with(table: Table, at: int, column: Column) -> Table:
-    columns = (*table.columns[:at], column, *table.columns[at + 1 :])
-    return replace(table, columns=columns)
 
 
 def _rename(table: Table, name: str) -> Altered:
@@ -356,7 +364,7 @@ def _rename_column(table: Table, name: str, new: str) -> Altered:
         raise UndefinedColumn(f'column "{name}" does not exist')
     if table.find(new) is not None:
         raise DuplicateColumn(f'column "{new}" of relation "{table.name}" already exists')
-    return _with(table, at, replace(table.columns[at], name=new)), None
+    return with_column(table, at, replace(table.columns[at], name=new)), None
 
 
 def _add_column(
@@ -385,10 +393,12 @@ def _drop_column(
     if at is None and if_exists:
         message = f'column "{name}" of relation "{table.name}" does not exist'
         return table, skipped(message)
-    at = _place(table, name)
+    at = place(table, name)
     column = table.columns[at]
     sequences: Others = {column.default[0]: None} if isinstance(column.default, tuple) else {}
-    return without_column(table, at), None, sequences
+    distribution.check_drop(table, at + 1)
+    keyless = without_key(table) if at + 1 in table.primary_key else table
+    return without_column(keyless, at), None, sequences
 
 
 def without_column(table: Table, at: int) -> Table:
@@ -412,83 +422,11 @@ def without_column(table: Table, at: int) -> Table:
     comments = (it for it in table.comments if (it.oid, it.column) != (table.oid, at + 1))
     table = without_keys(table, [key for key in table.foreign_keys if at + 1 in key.columns])
     kept = replace(table, indexes=tuple(indexes), checks=tuple(checks), comments=tuple(comments))
-    return _with(kept, at, dropped)
-
-
-def _set_default(table: Table, name: str, default: str | None) -> Altered:
-    at = _place(table, name)
-    column = table.columns[at]
-    if column.generated is not None:
-        raise WrongSyntax(f'column "{name}" of relation "{table.name}" is a generated column')
-    if isinstance(column.default, tuple) and column.default[1] != SERIAL:
-        message = f'column "{name}" of relation "{table.name}" is an identity column'
-        raise WrongSyntax(
-            message, hint="Use ALTER TABLE ... ALTER COLUMN ... DROP IDENTITY instead."
-        )
-    return _with(table, at, replace(column, default=default)), None
-
-
-def _set_sequence(table: Table, name: str, sequence: int) -> Altered:
-    at = _place(table, name)
-    return _with(table, at, replace(table.columns[at], default=(sequence, SERIAL))), None
-
-
-def _add_identity(
-    table: Table, name: str, identity: int, called: str, options: list[Any], number: int
-) -> Altered:
-    at = _place(table, name)
-    column = table.columns[at]
-    of = f'column "{name}" of relation "{table.name}"'
-    if not column.not_null:
-        raise Refused(f"{of} must be declared NOT NULL before identity can be added")
-    if isinstance(column.default, tuple) and column.default[1] != SERIAL:
-        raise Refused(f"{of} is already an identity column")
-    if column.default is not None or column.generated is not None:
-        raise Refused(f"{of} already has a default value")
-    own = replace(SequenceOptions.read(options), owner=(table.oid, at + 1))
-    sequence = Table(number, 1, number, table.colocation, table.schema, called, (), (), "", own)
-    return _with(table, at, replace(column, default=(number, identity))), None, {number: sequence}
-
-
-def _add_key(
-    table: Table, name: str, columns: list[str], old: str, number: int, storage_id: int
-) -> Altered:
-    """Give a table a primary key, and its rows another table until they are copied from there."""
-    if table.primary_key:
-        raise InvalidDefinition(f'multiple primary keys for table "{table.name}" are not allowed')
-    if _has_constraint(table, name):
-        message = f'constraint "{name}" for relation "{table.name}" already exists'
-        raise DuplicateObject(message)
-    key = []
-    keyed = table
-    for column in columns:
-        at = keyed.find(column)
-        if at is None:
-            raise UndefinedColumn(f'column "{column}" named in key does not exist')
-        if at + 1 in key:
-            raise DuplicateColumn(f'column "{column}" appears twice in primary key constraint')
-        key.append(at + 1)
-        keyed = _with(keyed, at, replace(keyed.columns[at], not_null=True))
-    distribution.check_primary_key(table, key)
-    rows = distribution.old_rows(table, old, number)
-    keyed = replace(keyed, storage_id=storage_id, primary_key=tuple(key), primary_key_name=name)
-    return keyed, None, {number: rows}
-
-
-def _drop_not_null(table: Table, name: str) -> Altered:
-    at = _place(table, name)
-    if at + 1 in table.primary_key:
-        raise InvalidDefinition(f'column "{name}" is in a primary key')
-    return _with(table, at, replace(table.columns[at], not_null=False)), None
-
-
-def _set_not_null(table: Table, name: str) -> Altered:
-    at = _place(table, name)
-    return _with(table, at, replace(table.columns[at], not_null=True)), None
+    return with_column(kept, at, dropped)
 
 
 def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: str) -> Altered:
-    at = _place(table, name)
+    at = place(table, name)
     distribution.check_new_type(table, at + 1, type_oid)
     for generated in table.generated_from(at):
         reader = table.columns[generated].name
@@ -497,12 +435,12 @@ def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: st
             detail=f'Column "{name}" is used by generated column "{reader}".',
         )
     new = replace(table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation)
-    return _with(table, at, new), None
+    return with_column(table, at, new), None
 
 
 def _check_alone(draft: Draft, table: Table, name: str) -> None:
     """Refuse another type of a column that a foreign key connects with another."""
-    number = _place(table, name) + 1
+    number = place(table, name) + 1
     keys = [key for key in table.foreign_keys if number in key.columns]
     keys += [key for _, key in draft.references(table) if number in key.parent_columns]
     if keys:
@@ -521,16 +459,10 @@ def _move_rows(table: Table, old: str, number: int, storage_id: int) -> Altered:
 
 def _add_check(table: Table, check: list[Any], oid: int) -> Altered:
     added = replace(Check.read(check), oid=oid)
-    if _has_constraint(table, added.name):
+    if has_constraint(table, added.name):
         message = f'constraint "{added.name}" for relation "{table.name}" already exists'
         raise DuplicateObject(message)
     return replace(table, checks=(*table.checks, added)), None
-
-
-def _has_constraint(table: Table, name: str) -> bool:
-    names = [check.name for check in table.checks] + [key.name for key in table.foreign_keys]
-    names += [index.name for index in table.indexes if index.is_constraint]
-    return name in (table.primary_key_name, *names)
 
 
 def _drop_constraint(
@@ -539,7 +471,7 @@ def _drop_constraint(
     if_exists: bool,  # noqa: FBT001 - a field of a message
 ) -> Altered:
     if table.primary_key and table.primary_key_name == name:
-        raise NotSupported("DROP CONSTRAINT of a primary key is not supported")
+        return without_key(table), None
     index = find_index(table, name)
     if index is not None and index.is_constraint:
         return without_index(table, index), None
@@ -562,7 +494,7 @@ def _rename_constraint(table: Table, name: str, new: str) -> Altered:
         replace(check, name=new) if check.name == name else check for check in table.checks
     )
     if checks != table.checks:
-        if _has_constraint(table, new):
+        if has_constraint(table, new):
             message = f'constraint "{new}" for relation "{table.name}" already exists'
             raise DuplicateObject(message)
         return replace(table, checks=checks), None
@@ -583,15 +515,11 @@ def _comment(table: Table, fields: list[Any]) -> Altered:
     return replace(table, comments=(*others, *([comment] if comment.text else []))), None
 
 
-#: After these, rows lie in another place.
-_MOVING = frozenset({"add_key", "move_rows"})
-
 #: How many unused numbers actions take.
 _NUMBERS = {
     "move_rows": 2,
     "add_check": 1,
     "add_identity": 1,
-    "add_key": 2,
     "add_index": NewIndex.NUMBERS,
     "add_foreign_key": NewForeignKey.NUMBERS,
 }
@@ -605,14 +533,16 @@ _ACTIONS: dict[str, Callable[..., Altered]] = {
     "rename_column": _rename_column,
     "add_column": _add_column,
     "drop_column": _drop_column,
-    "set_default": _set_default,
-    "drop_not_null": _drop_not_null,
-    "set_not_null": _set_not_null,
+    "set_default": rules.set_default,
+    "drop_not_null": rules.drop_not_null,
+    "set_not_null": rules.set_not_null,
     "set_type": _set_type,
     "move_rows": _move_rows,
-    "set_sequence": _set_sequence,
-    "add_identity": _add_identity,
-    "add_key": _add_key,
+    "set_sequence": rules.set_sequence,
+    "add_identity": rules.add_identity,
+    "set_identity": rules.set_identity,
+    "drop_identity": rules.drop_identity,
+    "add_key": rules.add_key,
     "comment": _comment,
     "add_check": _add_check,
     "drop_constraint": _drop_constraint,

@@ -1,0 +1,82 @@
+//! `pg_export_snapshot()` and SET TRANSACTION SNAPSHOT, with which `pg_dump -j` reads one state through several
+//! sessions. A snapshot can be imported on the exporter's node, while the exporting transaction is open.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_sql::settings::Isolation;
+
+use super::Snapshot;
+use crate::session::{Below, SessionId, Sessions};
+
+impl Sessions {
+    /// Returns the identifier of a session's snapshot. The calling statement takes the snapshot, if none has.
+    ///
+    /// # Errors
+    /// `0A000` unless the transaction keeps one snapshot.
+    pub(in crate::session) fn export_snapshot(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+    ) -> Result<String> {
+        let session = &self.live.get(&id).expect("it has just asked").pg;
+        if !session.is_in_block() || session.settings().isolation().is_read_committed() {
+            return Err(Error::unsupported(
+                "pg_export_snapshot() at READ COMMITTED, or outside a transaction block,",
+            )
+            .with_hint("Use BEGIN ISOLATION LEVEL REPEATABLE READ."));
+        }
+        let name = format!("{:016X}-1", self.transaction_number(below, id, true));
+        self.transaction(below, id).exported = Some(name.clone());
+        Ok(name)
+    }
+
+    /// Whether a session has exported a snapshot that its transaction has yet to take.
+    pub(in crate::session) fn lacks_exported_snapshot(&self, id: SessionId) -> bool {
+        let transaction = self.live.get(&id).and_then(|session| session.transaction.as_deref());
+        transaction.is_some_and(|it| it.exported.is_some() && it.state.read_ts.is_none())
+    }
+
+    /// Gives a session's transaction the snapshot of an identifier.
+    ///
+    /// # Errors
+    /// `0A000` at other levels than REPEATABLE READ, `25001` after a query, `22023` for an unknown identifier.
+    pub(in crate::session) fn import_snapshot(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        name: &str,
+    ) -> Result<String> {
+        match self.live.get(&id).expect("it has just asked").pg.settings().isolation() {
+            Isolation::RepeatableRead => {}
+            Isolation::Serializable => {
+                return Err(Error::unsupported("SET TRANSACTION SNAPSHOT at SERIALIZABLE"));
+            }
+            Isolation::ReadCommitted => {
+                let message = "a snapshot-importing transaction must have isolation level \
+                               SERIALIZABLE or REPEATABLE READ";
+                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+        }
+        if self.transaction(below, id).state.read_ts.is_some() {
+            let message = "SET TRANSACTION SNAPSHOT must be called before any query";
+            return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
+        }
+        let mut transactions =
+            self.live.values().filter_map(|session| session.transaction.as_deref());
+        let exporter = transactions
+            .find(|it| it.exported.as_deref() == Some(name) && it.state.read_ts.is_some());
+        let Some(exporter) = exporter else {
+            let message = format!("invalid snapshot identifier: \"{name}\"");
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+                .with_hint("The exporting transaction must be open, on the same node."));
+        };
+        let read_ts = exporter.state.read_ts;
+        let snapshot = exporter
+            .snapshot
+            .as_ref()
+            .map(|it| Snapshot { reading: it.reading.again(), catalog: Arc::clone(&it.catalog) });
+        let transaction = self.transaction(below, id);
+        (transaction.state.read_ts, transaction.snapshot) = (read_ts, snapshot);
+        Ok(name.to_owned())
+    }
+}

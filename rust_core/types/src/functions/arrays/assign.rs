@@ -1,0 +1,108 @@
+//! Assignment to an element or a slice of an array.
+//!
+//! An empty array takes the shape of what is assigned. An array of one dimension grows, with NULL in the gap.
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::{array, given, made};
+use crate::array::{Array, Dimension, count};
+use crate::functions::lanes::{Int4, Kind};
+use crate::{Column, Datum, Kernel, Meter};
+
+fn wrong(message: &str) -> Error {
+    Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message)
+}
+
+fn subscripts(arguments: &[Datum]) -> Result<Vec<i32>> {
+    if arguments.iter().any(Datum::is_null) {
+        let message = "array subscript in assignment must not be null";
+        return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
+    }
+    Ok(arguments.iter().map(Int4::of).collect())
+}
+
+/// The dimension from one subscript to another.
+fn between(lower: i32, upper: i32) -> Result<Dimension> {
+    if lower > upper {
+        return Err(wrong("upper bound cannot be less than lower bound"));
+    }
+    let length = i32::try_from(i64::from(upper) - i64::from(lower) + 1).unwrap_or(i32::MAX);
+    Ok(Dimension { length, lower })
+}
+
+pub(crate) const ELEMENT: Kernel = Kernel::scalar(|arguments, cx| {
+    let whole = given(&arguments[0]);
+    let place: Vec<Dimension> = subscripts(&arguments[2..])?
+        .into_iter()
+        .map(|lower| Dimension { length: 1, lower })
+        .collect();
+    if !whole.is_empty() && place.len() != whole.dimensions().len() {
+        return Err(wrong("wrong number of array subscripts"));
+    }
+    assigned(whole, &place, &Column::from_datums(whole.elements().ty(), [&arguments[1]]), &cx.meter)
+});
+
+pub(crate) const SLICE: Kernel = Kernel::scalar(|arguments, cx| {
+    let (whole, is_given, ends) =
+        (given(&arguments[0]), Int4::of(&arguments[2]), subscripts(&arguments[3..])?);
+    let Some(values) = array(&arguments[1]) else { return Ok(arguments[0].clone()) };
+    if !whole.is_empty() && ends.len() / 2 > whole.dimensions().len() {
+        return Err(wrong("wrong number of array subscripts"));
+    }
+    let end = |at: usize| ends.get(at).copied().filter(|_| is_given >> at & 1 == 1);
+    let dimension = |at: usize| {
+        let own = whole.dimensions().get(at);
+        let ends = end(2 * at)
+            .or(own.map(|it| it.lower))
+            .zip(end(2 * at + 1).or(own.map(|it| it.upper())));
+        let (lower, upper) = ends.ok_or_else(|| {
+            wrong("array slice subscript must provide both boundaries").with_detail(
+                "When assigning to a slice of an empty array value, slice boundaries must be fully specified.",
+            )
+        })?;
+        between(lower, upper)
+    };
+    let place = (0..whole.dimensions().len().max(ends.len() / 2)).map(dimension);
+    assigned(whole, &place.collect::<Result<Vec<_>>>()?, values.elements(), &cx.meter)
+});
+
+/// `whole` with the first of `values` in a place that has as many dimensions.
+fn assigned(whole: &Array, place: &[Dimension], values: &Column, meter: &Meter) -> Result<Datum> {
+    let wanted = count(place)?;
+    let dimensions = match (whole.dimensions(), place) {
+        ([], _) => place.to_vec(),
+        ([own], [new]) => vec![between(own.lower.min(new.lower), own.upper().max(new.upper()))?],
+        (own, _)
+            if own
+                .iter()
+                .zip(place)
+                .all(|(own, new)| own.lower <= new.lower && new.upper() <= own.upper()) =>
+        {
+            own.to_vec()
+        }
+        _ => return Err(wrong("array subscript out of range")),
+    };
+    let length = count(&dimensions)?;
+    if values.len() < wanted {
+        return Err(wrong("source array too small"));
+    }
+    meter.afford(length * size_of::<Datum>())?;
+    let (mut elements, mut taken) = (Column::with_capacity(whole.elements().ty(), length), 0);
+    let mut at: Vec<i32> = dimensions.iter().map(|it| it.lower).collect();
+    for _ in 0..length {
+        if at.iter().zip(place).all(|(at, new)| (new.lower..=new.upper()).contains(at)) {
+            elements.push(&values.datum(taken));
+            taken += 1;
+        } else {
+            elements.push(&whole.element(&at));
+        }
+        for (subscript, dimension) in at.iter_mut().zip(&dimensions).rev() {
+            if *subscript < dimension.upper() {
+                *subscript += 1;
+                break;
+            }
+            *subscript = dimension.lower;
+        }
+    }
+    Array::new(whole.ty(), dimensions, elements).map(made)
+}
