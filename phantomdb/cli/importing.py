@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any
 
 import click
 
@@ -44,7 +43,7 @@ def _names(_: click.Context, __: click.Parameter, value: str | None) -> tuple[st
     return tuple(name.strip() for name in value.split(",")) if value else ()
 
 
-@click.command("import")
+@click.command("import", epilog="Example: phantomdb import sales.csv sales --create")
 @click.argument(
     "file", type=click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path)
 )
@@ -101,7 +100,7 @@ def _names(_: click.Context, __: click.Parameter, value: str | None) -> tuple[st
 )
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 def import_(
-    file: Path, table: str, dsn: str, *, create: bool, as_json: bool, **options: Any
+    file: Path, table: str, dsn: str, *, create: bool, as_json: bool, **options: object
 ) -> None:
     """Load a CSV file into a table, in one transaction. FILE may be - for standard input.
 
@@ -109,6 +108,7 @@ def import_(
     columns by name. If the file has two readings, nothing is imported, and the message names the
     line and the option that decides.
     """
+    given = Options(**options)  # type: ignore[arg-type]  # click has checked the types.
     output = TerminalOutput(RealWorld.make().clock)
     try:
         if not find_spec("psycopg"):
@@ -117,7 +117,7 @@ def import_(
                 hint="In a clone of PhantomDB, run: pip install '.[client]'",
             )
         with _rereadable(file) as path:
-            plan, is_new = _run(path, table, dsn, Options(**options), output, create=create)
+            plan, is_new = _run(path, table, dsn, given, output, create=create)
     except PhantomError as error:
         output.fail(error)
         sys.exit(1)

@@ -29,7 +29,7 @@ class _Survey:
         given = options.decimal if kind is NUMBER else options.date_order
         self.allowed = (given,) if given in kind.conventions else kind.conventions
         #: For each convention that remains, the types that its readings need.
-        self.types: dict[str, set[str]] = {it: set() for it in self.allowed if it is not None}
+        self.types: dict[str, set[str]] = {it: set() for it in self.allowed}
         #: For each pair of conventions, the first line and value that they read differently.
         self.doubts: dict[tuple[str, str], tuple[int, str]] = {}
 

@@ -93,9 +93,9 @@ def read_moment(text: str, order: str) -> str | None:
 
 def read_date(text: str, order: str) -> str | None:
     """Read a date. A time other than midnight would be lost, so it makes the text no date."""
-    day, *time = (read_moment(text, order) or "").split() or [None]
-    is_midnight = not time or re.fullmatch(r"[0:.]+|12[0:.]+AM", time[0] or "", re.IGNORECASE)
-    return day if is_midnight else None
+    day, *time = (read_moment(text, order) or "").split(" ")
+    is_midnight = not time or re.fullmatch(r"[0:.]+|12[0:.]+AM", time[0], re.IGNORECASE)
+    return day if day and is_midnight else None
 
 
 def read_truth(text: str, _: str) -> str | None:
