@@ -226,7 +226,9 @@ def test_our_python_imports_only_what_has_a_line() -> None:
 
 @pytest.mark.parametrize("folder", ["tests", "bench", "rust_core"])
 def test_tests_import_only_what_has_a_line(folder: str) -> None:
-    assert set(imports(folder)) <= set(PYTHON)
+    # These get environments of their own, which `tests/clients/programs` pins.
+    programs = {path.stem for path in ROOT.glob(f"{folder}/clients/programs/*.txt")}
+    assert set(imports(folder)) <= set(PYTHON) | programs
 
 
 def test_crates_are_those_that_manifests_name() -> None:
