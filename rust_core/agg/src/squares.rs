@@ -160,7 +160,9 @@ fn float_variance(values: &FloatSum, squares: &ExactSum, freedom: i64) -> Result
         add_product(&mut numerator, count, square);
     }
     for a in &sum {
-        sum.iter().for_each(|b| add_product(&mut numerator, -a, *b));
+        for b in &sum {
+            add_product(&mut numerator, -a, *b);
+        }
     }
     let numerator = Some(numerator.round()).filter(|it| it.is_finite()).ok_or_else(overflow)?;
     // Squares below the smallest float are not exact, and may leave a little less than 0.

@@ -140,7 +140,9 @@ impl Notes {
         let State { keys: by_time, history, .. } = &mut *state;
         by_time.retain(|at, noted| {
             if !is_open(at) {
-                history.iter_mut().for_each(|history| history.add(*at, noted));
+                if let Some(history) = history.as_mut() {
+                    history.add(*at, noted);
+                }
                 keys.append(noted);
             }
             !noted.is_empty()

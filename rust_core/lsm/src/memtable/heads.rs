@@ -53,8 +53,8 @@ impl Heads {
 
     /// Probes linearly, up to the key's slot or the first empty one.
     fn probe(&self, hash: u64, has_key: impl Fn(*mut Node) -> bool) -> (usize, Option<*mut Node>) {
-        let mask = self.marks.len() - 1;
-        let mut slot = hash as usize & mask;
+        let last = self.marks.len() - 1;
+        let mut slot = hash as usize & last;
         loop {
             let mark = self.marks[slot].load(Ordering::Acquire);
             if mark == 0 {
@@ -66,7 +66,7 @@ impl Heads {
                     return (slot, Some(node));
                 }
             }
-            slot = (slot + 1) & mask;
+            slot = (slot + 1) & last;
         }
     }
 }

@@ -11,11 +11,14 @@ use phantom_base::{Map, Result, Timestamp};
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::RelationId;
 
-/// The timestamp and the expiry of each hold, by key. Clones share them.
-#[derive(Clone, Default)]
-pub struct Holds(Arc<Mutex<Map<Vec<u8>, (Timestamp, Timestamp)>>>);
+/// A hold's timestamp and its expiry.
+type Hold = (Timestamp, Timestamp);
 
-fn decode(row: &[u8]) -> Option<(Timestamp, Timestamp)> {
+/// The holds, by key. Clones share them.
+#[derive(Clone, Default)]
+pub struct Holds(Arc<Mutex<Map<Vec<u8>, Hold>>>);
+
+fn decode(row: &[u8]) -> Option<Hold> {
     let (at, rest) = row.split_first_chunk()?;
     let timestamp = |bytes: &[u8; 8]| Timestamp(u64::from_be_bytes(*bytes));
     Some((timestamp(at), timestamp(rest.first_chunk()?)))

@@ -181,7 +181,9 @@ impl VectorIndexes {
                 }
             }
         }
-        before.keys().for_each(|id| watcher.unwatch_vectors(*id));
+        for id in before.keys() {
+            watcher.unwatch_vectors(*id);
+        }
         if std::mem::take(&mut self.needs_sweep) || !before.is_empty() {
             let (fs, dir) = (Arc::clone(&self.node.fs), self.dir.clone());
             let named = |(table, number): &Id| RelationId { set: table.set, number: *number };

@@ -25,7 +25,7 @@ impl Binder<'_> {
     fn update_statement(&mut self, update: &protobuf::UpdateStmt) -> Result<Selected> {
         let range = update.relation.as_ref().expect("UPDATE names a table");
         let table = self.range_variable(range)?;
-        let (target, scope) = self.table_scope(table.clone(), range)?;
+        let (target, scope) = self.table_scope(&table, range)?;
         let with = self.with_clause(update.with_clause.as_ref())?;
         let mut from = vec![JoinTree::Relation(target)];
         from.extend(self.bind_from(&update.from_clause)?);
@@ -114,7 +114,7 @@ impl Binder<'_> {
     fn delete_statement(&mut self, delete: &protobuf::DeleteStmt) -> Result<Selected> {
         let range = delete.relation.as_ref().expect("DELETE names a table");
         let table = self.range_variable(range)?;
-        let (target, scope) = self.table_scope(table.clone(), range)?;
+        let (target, scope) = self.table_scope(&table, range)?;
         let with = self.with_clause(delete.with_clause.as_ref())?;
         let mut from = vec![JoinTree::Relation(target)];
         from.extend(self.bind_from(&delete.using_clause)?);

@@ -185,7 +185,7 @@ impl Binder<'_> {
             ..protobuf::RangeVar::default()
         };
         let table = self.range_variable(&range)?;
-        let (relation, scope) = self.table_scope(table, &range)?;
+        let (relation, scope) = self.table_scope(&table, &range)?;
         Ok(Some((JoinTree::Relation(relation), scope)))
     }
 }

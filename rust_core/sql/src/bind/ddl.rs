@@ -68,7 +68,7 @@ impl Binder<'_> {
                     add_column(table, defined.column, defined.sequence)?;
                 }
                 Some(Node::TableLikeClause(like)) => {
-                    copies.push(self.like(like, table, &mut found)?)
+                    copies.push(self.like(like, table, &mut found)?);
                 }
                 Some(Node::Constraint(constraint))
                     if constraint.contype() == ConstrType::ConstrCheck =>

@@ -51,7 +51,7 @@ impl Binder<'_> {
                     view
                 } else {
                     let table = self.range_variable(range)?;
-                    let (relation, scope) = self.table_scope(table, range)?;
+                    let (relation, scope) = self.table_scope(&table, range)?;
                     (JoinTree::Relation(relation), scope)
                 }
             }
@@ -166,17 +166,17 @@ impl Binder<'_> {
     /// The number and the scope of the table that was added to the range table last.
     pub(super) fn table_scope(
         &mut self,
-        table: Arc<Table>,
+        table: &Arc<Table>,
         range: &protobuf::RangeVar,
     ) -> Result<(u16, Scope)> {
         let relation = u16::try_from(self.relations.len() - 1).expect("bounded by RELATIONS_MAX");
         let alias = range.alias.as_ref();
         let name = alias.map_or(&range.relname, |alias| &alias.aliasname);
-        let mut shown = Range::of_table(name, Arc::clone(&table));
+        let mut shown = Range::of_table(name, Arc::clone(table));
         if let Some(alias) = alias.filter(|alias| !alias.colnames.is_empty()) {
             let columns = (1..)
                 .zip(&mut shown.columns)
-                .filter(|(attnum, _)| self.takes_alias(&table, *attnum));
+                .filter(|(attnum, _)| self.takes_alias(table, *attnum));
             let columns: Vec<&mut RangeColumn> = columns.map(|(_, column)| column).collect();
             let mut renamed: Vec<RangeColumn> = columns.iter().map(|it| (**it).clone()).collect();
             rename(&mut renamed, &alias.colnames, ("table", &alias.aliasname))?;

@@ -89,7 +89,9 @@ impl Binder<'_> {
                 return Err(self.too_many_sets(select.group_clause.first().unwrap_or(item)));
             }
             if let [only] = own.as_slice() {
-                sets.iter_mut().for_each(|set| set.extend(only));
+                for set in &mut sets {
+                    set.extend(only);
+                }
             } else {
                 sets = sets.iter().flat_map(|set| own.iter().map(move |it| set | it)).collect();
             }

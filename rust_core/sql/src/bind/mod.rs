@@ -242,6 +242,7 @@ enum Bound {
 type BoundStatement = (Bound, Vec<ResultColumn>);
 
 /// The state of binding one statement.
+#[expect(clippy::struct_excessive_bools, reason = "independent findings about one statement")]
 struct Binder<'a> {
     text: &'a str,
     context: Context<'a>,

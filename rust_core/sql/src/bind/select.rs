@@ -345,7 +345,7 @@ impl Binder<'_> {
             found = found.or(Some(at));
         }
         self.note(|notes| {
-            notes.outputs.extend(found.map(|at| (column.location, (at, clause == "GROUP BY"))))
+            notes.outputs.extend(found.map(|at| (column.location, (at, clause == "GROUP BY"))));
         });
         Ok(found)
     }

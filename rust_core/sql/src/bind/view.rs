@@ -158,7 +158,7 @@ impl Binder<'_> {
         let mut oid = None;
         if ty == TypeId::REGCLASS {
             self.note(|notes| {
-                drop(notes.literals.insert(location, Literal::Relation(text.into())))
+                notes.literals.insert(location, Literal::Relation(text.into()));
             });
             oid = view.relation_of_literal(text);
         }
@@ -175,7 +175,7 @@ impl Binder<'_> {
     pub(super) fn note_labels(&self, location: i32, labels: &Expr) {
         if let ExprKind::Const(value) = &labels.kind {
             self.note(|notes| {
-                drop(notes.literals.insert(location, Literal::Labels(value.clone())))
+                notes.literals.insert(location, Literal::Labels(value.clone()));
             });
         }
     }

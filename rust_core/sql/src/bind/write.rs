@@ -24,7 +24,7 @@ impl Binder<'_> {
     pub(super) fn insert_statement(&mut self, insert: &protobuf::InsertStmt) -> Result<Selected> {
         let range = insert.relation.as_ref().expect("INSERT names a table");
         let table = self.range_variable(range)?;
-        let (target, scope) = self.table_scope(table.clone(), range)?;
+        let (target, scope) = self.table_scope(&table, range)?;
         let with = self.with_clause(insert.with_clause.as_ref())?;
         let wanted = self.insert_columns(&insert.cols, &table)?;
         let (rows, from) = match inner(insert.select_stmt.as_deref()) {

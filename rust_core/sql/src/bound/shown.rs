@@ -239,7 +239,7 @@ impl Printer<'_> {
                 self.out.push(']');
             }
             (SUBSCRIPT | SLICE | JSONB_SUBSCRIPT, [of, indices @ ..]) => {
-                self.subscripts(oid, of, indices)
+                self.subscripts(oid, of, indices);
             }
             _ if is_today(expr) => self.out += "CURRENT_DATE",
             (_, [of, ..]) if is_cast(oid, of, arguments.len(), expr.ty) => match &of.kind {

@@ -107,9 +107,7 @@ macro_rules! walks {
                             }
                             Rows::Values(rows) => rows.$iter().flatten().for_each(&mut *visit),
                             Rows::Calls { of, .. } => {
-                                for call in of.$iter() {
-                                    call.arguments.$iter().for_each(&mut *visit);
-                                }
+                                of.$iter().flat_map(|it| it.arguments.$iter()).for_each(&mut *visit);
                             }
                             Rows::Set { .. } | Rows::Common(_) | Rows::Gathered(_) => {}
                         },

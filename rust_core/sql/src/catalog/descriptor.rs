@@ -338,10 +338,8 @@ impl Table {
         let says_all = has_rules || says_comments;
         let more =
             [says_comments, says_view, says_access, says_distribution, says_prefixes, says_mapping];
-        let fields = match () {
-            () if says_all => 16 + more.into_iter().map(u64::from).sum::<u64>(),
-            () => 11 + u64::from(self.sequence.is_some()),
-        };
+        let appended: u64 = more.into_iter().map(u64::from).sum();
+        let fields = if says_all { 16 + appended } else { 11 + u64::from(self.sequence.is_some()) };
         let format = match () {
             () if self.has_generated() => FORMAT_WITH_GENERATED,
             () if says_mapping => FORMAT_WITH_MAPPING,

@@ -38,6 +38,7 @@ pub struct Identity {
 }
 
 /// One client's session.
+#[expect(clippy::struct_excessive_bools, reason = "independent flags of the protocol")]
 pub struct PgSession {
     pub(super) identity: Identity,
     pub(super) admission: Admission,

@@ -405,21 +405,21 @@ impl Matches {
     pub fn next_block(&mut self, docs: &mut Vec<u32>, scores: &mut Vec<f32>) -> bool {
         docs.clear();
         scores.clear();
-        let (scorer, has_scores) = match self {
-            Self::Scorer(scorer, has_scores) => (scorer, *has_scores),
+        let (cursor, has_scores) = match self {
+            Self::Scorer(cursor, has_scores) => (cursor, *has_scores),
             Self::Set(set, next) => {
                 *next = set.read(*next, Self::BLOCK, docs);
                 return !docs.is_empty();
             }
         };
         let mut buffer = [0; COLLECT_BLOCK_BUFFER_LEN];
-        while docs.len() < Self::BLOCK && scorer.doc() != TERMINATED {
+        while docs.len() < Self::BLOCK && cursor.doc() != TERMINATED {
             if has_scores {
-                docs.push(scorer.doc());
-                scores.push(scorer.score());
-                scorer.advance();
+                docs.push(cursor.doc());
+                scores.push(cursor.score());
+                cursor.advance();
             } else {
-                let count = scorer.fill_buffer(&mut buffer);
+                let count = cursor.fill_buffer(&mut buffer);
                 docs.extend_from_slice(&buffer[..count]);
             }
         }

@@ -34,7 +34,7 @@ impl Sessions {
         let indexes = std::mem::take(&mut session.new_indexes);
         match session.running.as_ref().filter(|_| !indexes.is_empty()) {
             Some(running) => {
-                self.build_waits.push(BuildWait { session: id, number: running.number, indexes })
+                self.build_waits.push(BuildWait { session: id, number: running.number, indexes });
             }
             None => self.end_build(below, id),
         }

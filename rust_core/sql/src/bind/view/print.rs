@@ -170,7 +170,7 @@ impl<'a> Printer<'a> {
             match (column.item.as_ref().filter(|item| whole.contains(item)), self.reference(column))
             {
                 (Some(item), _) if printed.insert(item) => {
-                    targets.push(format!("{}.*", quoted(item)))
+                    targets.push(format!("{}.*", quoted(item)));
                 }
                 (Some(_), _) => {}
                 (None, (text, name)) if name == *wanted => targets.push(text),

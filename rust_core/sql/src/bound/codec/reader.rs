@@ -62,7 +62,7 @@ impl Reader<'_> {
         let with_ties = fields > 22 && self.input.bool()?;
         let generated = if fields > 23 { self.assignments()? } else { Vec::new() };
         let query = Query { with, windows, distinct_on, locks, checks, indexes, ..query };
-        Ok(Query { dependents, switched, analysis, target, with_ties, generated, ..query })
+        Ok(Query { target, with_ties, generated, dependents, switched, analysis, ..query })
     }
 
     fn dependent(&mut self) -> Read<Dependent> {

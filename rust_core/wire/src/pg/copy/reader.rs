@@ -120,10 +120,10 @@ impl Reader {
             for (field, name) in fields.iter_mut().zip(&self.columns) {
                 match field {
                     None if Forced::applies(not_null.as_ref(), name) => {
-                        *field = Some(marker.into())
+                        *field = Some(marker.into());
                     }
                     Some(value) if **value == *marker && Forced::applies(null.as_ref(), name) => {
-                        *field = None
+                        *field = None;
                     }
                     _ => {}
                 }

@@ -55,9 +55,9 @@ impl SeveralWrites {
 
     /// Takes over the writes of a part that has ended, and returns its count.
     fn adopt(&mut self, mut writer: Box<dyn Writer>, cx: &mut StepContext<'_>) -> Result<u64> {
-        let (count, writes) = writer.finish();
+        let (count, rows) = writer.finish();
         self.moved.append(&mut writer.moved());
-        for write in writes {
+        for write in rows {
             self.written_bytes += write.size_bytes() + WRITE_BYTES;
             if self.written.has_row(&write.table, &write.key).is_some() {
                 self.replaced.insert((write.table.oid, write.key.as_slice().into()));
