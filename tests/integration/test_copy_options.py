@@ -53,6 +53,8 @@ def copy(frontend: Frontend, statement: str, data: str, *, is_extended: bool) ->
         kind, body = answer
         if kind == "G":
             frontend.send(message(b"d", data.encode()), message(b"c"), *sync)
+        if kind == "E":  # PostgreSQL checks the options at Execute, and PhantomDB at Parse.
+            answers = [it for it in answers if it[0] not in "12n"]
         if kind == "d":
             rows.append(body)
         else:
