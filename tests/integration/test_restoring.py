@@ -78,7 +78,8 @@ CREATE EXTENSION "uuid-ossp";
 CREATE EXTENSION pgcrypto;
 CREATE SCHEMA own AUTHORIZATION postgres;
 CREATE UNLOGGED TABLE sale (
-    id int PRIMARY KEY, region text, amount numeric, doc jsonb, token uuid DEFAULT uuid_generate_v4(),
+    id int PRIMARY KEY, region text, amount numeric, doc jsonb,
+    token uuid DEFAULT uuid_generate_v4(),
     twice numeric GENERATED ALWAYS AS (amount * 2) STORED, CHECK (doc['k'] <> '0')
 );
 CREATE INDEX ON sale (region) INCLUDE (amount);
