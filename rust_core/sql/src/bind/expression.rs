@@ -158,14 +158,21 @@ impl Binder<'_> {
 
     fn operator_expression(&mut self, expr: &protobuf::AExpr) -> Result<Expr> {
         let words = strings_of(&expr.name);
-        let name = match names::qualified(&words, self.database())? {
-            (None | Some("pg_catalog"), name) => name.to_owned(),
-            (Some("public"), name) if super::extension::has_operator(name) => name.to_owned(),
-            (Some(schema), _) => {
-                self.at(expr.location, self.check_schema(schema))?;
-                return Err(self.no_operator_in(&words.join("."), expr)?);
+        match names::qualified(&words, self.database())? {
+            (None | Some("pg_catalog"), name) => return self.named_operator(name, expr),
+            // The only operators in `public` are those of vectors.
+            (Some("public"), name) if super::extension::has_operator(name) => {
+                let bound = self.named_operator(name, expr)?;
+                if bound.any(&mut |it| it.ty == TypeId::VECTOR) {
+                    return Ok(bound);
+                }
             }
-        };
+            (Some(schema), _) => self.at(expr.location, self.check_schema(schema))?,
+        }
+        Err(self.no_operator_in(&words.join("."), expr)?)
+    }
+
+    fn named_operator(&mut self, name: &str, expr: &protobuf::AExpr) -> Result<Expr> {
         match expr.kind() {
             AExprKind::AexprOp
             | AExprKind::AexprLike
@@ -173,14 +180,14 @@ impl Binder<'_> {
             | AExprKind::AexprSimilar => {
                 if expr.lexpr.is_none() {
                     let operand = self.child(expr.rexpr.as_deref())?;
-                    return self.unary_operator(&name, operand, expr.location);
+                    return self.unary_operator(name, operand, expr.location);
                 }
-                if let Some(compared) = self.row_comparison(&name, expr)? {
+                if let Some(compared) = self.row_comparison(name, expr)? {
                     return Ok(compared);
                 }
                 let left = self.child(expr.lexpr.as_deref())?;
                 let right = self.child(expr.rexpr.as_deref())?;
-                self.binary_operator(&name, left, right, expr.location)
+                self.binary_operator(name, left, right, expr.location)
             }
             AExprKind::AexprIn => self.in_list(expr, name == "<>"),
             AExprKind::AexprBetween
@@ -194,7 +201,7 @@ impl Binder<'_> {
                 let kind = ExprKind::NullIf(equal, Box::new(left), Box::new(right));
                 Ok(Expr { kind, ty, typmod })
             }
-            AExprKind::AexprOpAny | AExprKind::AexprOpAll => self.any_of(&name, expr),
+            AExprKind::AexprOpAny | AExprKind::AexprOpAll => self.any_of(name, expr),
             AExprKind::Undefined => {
                 Err(self.unsupported(expr.location, format!("operator {name}")))
             }

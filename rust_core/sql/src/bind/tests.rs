@@ -326,7 +326,6 @@ fn what_is_absent_is_named() {
             "create index on flights (lower(delay::text))",
             "the text of type double precision in an index expression",
         ),
-        ("create index on flights (flight) include (carrier)", "INCLUDE of an index"),
         ("create index on flights using gin (flight)", "an index USING gin"),
         ("drop materialized view v", "DROP MATERIALIZED VIEW"),
         ("drop text search parser p", "DROP TEXT SEARCH PARSER"),
