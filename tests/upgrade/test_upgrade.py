@@ -18,7 +18,7 @@ from kit.cluster import running_cluster, session
 from upgrade.control_messages import MESSAGES
 
 from phantomdb.client.processes import NodeProcess
-from phantomdb.wire import cache, membership, messages, search
+from phantomdb.wire import cache, catalog, membership, messages, search
 from phantomdb.wire.snapshots import SnapshotMessage
 
 HERE = Path(__file__).parent
@@ -30,7 +30,7 @@ Row = tuple[Any, ...]
 NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver}
 NEWER |= {membership.Join, membership.Welcome, membership.NodeListUpdate, membership.Beacon}
 NEWER |= {cache.CacheRequest, cache.CacheAnswer, search.SearchPart}
-NEWER |= set(get_args(SnapshotMessage))
+NEWER |= {*get_args(SnapshotMessage), *get_args(catalog.CatalogMessage)}
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7
 #: Infinite dates are more than Python's own can say: the last two columns are read as text too.
