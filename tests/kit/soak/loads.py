@@ -30,7 +30,7 @@ _UNAVAILABLE = ("UNKNOWN", "CLUSTERDOWN", "READONLY", "TRYAGAIN", "LOADING")
 
 
 class Load:
-    """The books of one client."""
+    """One client and its acknowledged steps. Subclasses define `audit`, and `step` or `run`."""
 
     name: str
 
@@ -39,9 +39,11 @@ class Load:
         self.acknowledged: set[int] = set()
 
     def step(self, number: int, writer, reader) -> None:
+        """Write through one node, and check the result through another."""
         raise NotImplementedError
 
     def audit(self, nodes: Sequence) -> None:
+        """Compare the stored state with the acknowledged steps."""
         raise NotImplementedError
 
     def run(self, nodes: Sequence, draw: random.Random, stop: threading.Event) -> None:
