@@ -88,11 +88,11 @@ class NodeCore:
         """
 
     @staticmethod
-    def open(directory: str, settings: bytes, seed: int) -> NodeCore:
+    def open(directory: str, settings: bytes, seed: bytes) -> NodeCore:
         """Open a formed directory: check its identity, replay the log, start the workers.
 
         `settings` is CBOR [memory bytes, cores, sessions, SQL memory bytes, slow statement
-        threshold in milliseconds, network].
+        threshold in milliseconds, network]. `seed` is 32 random bytes, the source of all secrets.
         """
 
     def identity(self) -> bytes:

@@ -128,7 +128,7 @@ class Node:
 
         Raises `NotFormed`, `InUse` or `Corrupted`.
         """
-        seed = int.from_bytes(world.random.randbytes(8), "big")
+        seed = world.random.randbytes(32)
         with answers():
             settings = cbor2.dumps(
                 [

@@ -25,4 +25,4 @@ pub use histogram::Histogram;
 pub use hlc::{ClockAhead, Hlc, OFFSET_MAX_MS, Timestamp};
 pub use ids::{GroupId, LogIndex, Lsn, NodeId, ReplicaId, Term};
 pub use waker::Waker;
-pub use world::{Clock, Nanos, Random, SeededRandom, Spawner};
+pub use world::{Clock, Nanos, Random, SecureRandom, SeededRandom, Spawner};

@@ -1,6 +1,11 @@
 //! The interfaces that simulation replaces: clock, randomness and threads. For files, see
 //! `phantom_vfs`.
 
+use std::fmt;
+
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::{RngCore, SeedableRng};
+
 /// Nanoseconds, since the Unix epoch for wall time, since an arbitrary start for monotonic time.
 pub type Nanos = u64;
 
@@ -37,7 +42,7 @@ pub trait Spawner: Send + Sync {
 }
 
 /// A reproducible random number generator: xoshiro256++ (Blackman, Vigna 2019), seeded through
-/// splitmix64, as its authors advise.
+/// splitmix64, as its authors advise. Its output reveals its state: secrets need [`SecureRandom`].
 #[derive(Clone, Debug)]
 pub struct SeededRandom {
     state: [u64; 4],
@@ -48,11 +53,6 @@ impl SeededRandom {
     pub fn new(seed: u64) -> Self {
         let mut mixed = seed;
         Self { state: std::array::from_fn(|_| splitmix64(&mut mixed)) }
-    }
-
-    /// Creates a generator whose whole 256-bit state is drawn from another source.
-    pub fn drawn(from: &mut dyn Random) -> Self {
-        Self { state: std::array::from_fn(|_| from.next_u64()) }
     }
 
     /// Derives an independent generator from the current state and `label`, without advancing
@@ -90,6 +90,44 @@ impl Random for SeededRandom {
     }
 }
 
+/// A reproducible generator whose output does not reveal its other output: the `ChaCha20` keystream.
+///
+/// Salts, nonces, cancel keys and SQL's random functions draw from it.
+#[derive(Clone)]
+pub struct SecureRandom {
+    key: [u8; 32],
+    /// Created at the first draw, because each statement gets a generator and few use it.
+    stream: Option<Box<ChaCha20Rng>>,
+}
+
+impl SecureRandom {
+    /// Creates the generator for `key`.
+    pub fn new(key: [u8; 32]) -> Self {
+        Self { key, stream: None }
+    }
+
+    /// Creates an independent generator, with a key drawn from `source`.
+    pub fn drawn(source: &mut dyn Random) -> Self {
+        let mut key = [0; 32];
+        for part in key.chunks_exact_mut(8) {
+            part.copy_from_slice(&source.next_u64().to_le_bytes());
+        }
+        Self::new(key)
+    }
+}
+
+impl Random for SecureRandom {
+    fn next_u64(&mut self) -> u64 {
+        self.stream.get_or_insert_with(|| Box::new(ChaCha20Rng::from_seed(self.key))).next_u64()
+    }
+}
+
+impl fmt::Debug for SecureRandom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SecureRandom").finish_non_exhaustive()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -101,6 +139,23 @@ mod tests {
         assert_eq!(draw(root.clone()), draw(SeededRandom::new(7)));
         assert_ne!(draw(root.fork(1)), draw(root.fork(2)));
         assert_ne!(draw(root.clone()), draw(root.fork(0)));
+    }
+
+    #[test]
+    fn secure_numbers_are_the_keystream_of_rfc_8439() {
+        // Appendix A.1, test vector 1.
+        let mut random = SecureRandom::new([0; 32]);
+        let first = [random.next_u64().swap_bytes(), random.next_u64().swap_bytes()];
+        assert_eq!(first, [0x76b8_e0ad_a0f1_3d90, 0x405d_6ae5_5386_bd28]);
+    }
+
+    #[test]
+    fn a_secure_copy_repeats_and_drawn_generators_differ() {
+        let mut root = SecureRandom::new([7; 32]);
+        let (mut one, mut other) = (SecureRandom::drawn(&mut root), SecureRandom::drawn(&mut root));
+        assert_ne!(one.next_u64(), other.next_u64());
+        assert_eq!(one.clone().next_u64(), one.next_u64());
+        assert_eq!(format!("{root:?}"), "SecureRandom { .. }");
     }
 
     #[test]

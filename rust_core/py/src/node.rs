@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
-use phantom_base::{Clock, Error, SeededRandom, sqlstate};
+use phantom_base::{Clock, Error, SecureRandom, sqlstate};
 use phantom_node::core;
 use phantom_node::runtime::Runtime;
 use phantom_node::runtime::real::{RealClock, RealSpawner, share_arenas};
@@ -85,7 +85,7 @@ impl NodeCore {
     }
 
     #[staticmethod]
-    fn open(py: Python<'_>, directory: &str, settings: &[u8], seed: u64) -> PyResult<Self> {
+    fn open(py: Python<'_>, directory: &str, settings: &[u8], seed: [u8; 32]) -> PyResult<Self> {
         let settings = control::decode_settings(settings).map_err(|error| raise(&error))?;
         let fs = file_layer(directory);
         claim::guard(&fs, Path::new(directory)).map_err(|error| io(directory, &error))?;
@@ -93,7 +93,7 @@ impl NodeCore {
         share_arenas();
         let runtime = Runtime::threads(Arc::new(RealSpawner), settings.cores);
         let runtime = Arc::new(runtime.map_err(|error| io("the workers", &error))?);
-        let random = Box::new(SeededRandom::new(seed));
+        let random = Box::new(SecureRandom::new(seed));
         let opened = Arc::clone(&runtime);
         let core = py
             .detach(|| {

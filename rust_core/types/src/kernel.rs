@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use phantom_base::{Map, Random, Result, SeededRandom, Set};
+use phantom_base::{Map, Random, Result, SecureRandom, Set};
 
 use crate::sequences::{SequenceNews, SequenceValues, Sequences};
 use crate::{Column, Datum, Meter, Selection, SessionFormat, TypeId};
@@ -39,7 +39,7 @@ pub struct EvalContext {
 /// the same ones again.
 #[derive(Clone, Debug)]
 pub struct Draws {
-    random: RefCell<SeededRandom>,
+    random: RefCell<SecureRandom>,
     pub(crate) sequences: Sequences,
     /// Who can be signalled; `None` where nobody can.
     sessions: Option<Arc<Reach>>,
@@ -70,9 +70,9 @@ impl Reach {
 }
 
 impl Draws {
-    /// Those that follow from a source.
-    pub fn of(source: &mut dyn Random) -> Self {
-        Self { random: RefCell::new(SeededRandom::drawn(source)), ..Self::default() }
+    /// Creates an evaluation's own numbers, which reveal nothing about `source`.
+    pub fn of(source: &mut SecureRandom) -> Self {
+        Self { random: RefCell::new(SecureRandom::drawn(source)), ..Self::default() }
     }
 
     /// Sets the cluster's time, in Unix milliseconds.
@@ -140,7 +140,7 @@ impl Draws {
 impl Default for Draws {
     /// The same numbers each time: for what draws none.
     fn default() -> Self {
-        let random = RefCell::new(SeededRandom::new(0));
+        let random = RefCell::new(SecureRandom::new([0; 32]));
         let (sequences, row_version) = (Sequences::default(), Cell::default());
         Self { random, sequences, sessions: None, clock_ms: None, row_version }
     }

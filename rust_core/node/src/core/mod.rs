@@ -37,7 +37,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use phantom_base::{Clock, Error, GroupId, Nanos, NodeId, Random, SeededRandom, sqlstate};
+use phantom_base::{
+    Clock, Error, GroupId, Nanos, NodeId, Random, SecureRandom, SeededRandom, sqlstate,
+};
 use phantom_mvcc::Horizon;
 use phantom_types::{Account, QueryMemory};
 use phantom_vfs::{Pending, Vfs, WatchedFs};
@@ -185,13 +187,13 @@ fn configure(
     sessions.live_in(replication.incarnation());
     sessions.tell_of_slow(settings.slow_statement_ns);
     sessions.tell_times_by(Arc::clone(clock));
-    sessions.draw_from(SeededRandom::drawn(&mut *random));
+    sessions.draw_from(SecureRandom::drawn(&mut *random));
     let secret = std::array::from_fn(|_| random.next_u64().to_be_bytes()[0]);
     sessions.log_in_with(Logins::new(replication.bootstrap_record(), secret));
 }
 
 impl NodeCore {
-    /// Opens a formed directory.
+    /// Opens a formed directory. Secrets derive from `random`, so it must be unpredictable.
     ///
     /// # Errors
     /// `55000` if it was never formed, `55006` if a process has it open, `XX001` if it is damaged.
@@ -229,7 +231,7 @@ impl NodeCore {
         let mut shared = Shared::new(node, engine, catalog.clone(), horizon, of_query.clone());
         shared.commits = commits;
         shared.records = parts.clone();
-        shared.random = SeededRandom::drawn(&mut *random);
+        shared.random = SecureRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.clock = Some(Arc::clone(&clock));
         shared.indexes = written.clone();

@@ -1,7 +1,7 @@
 //! State common to all groups of a node: storage, the applied catalog, memory and the plan cache.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Clock, Error, NodeId, Result, SeededRandom, sqlstate};
+use phantom_base::{Clock, Error, NodeId, Result, SecureRandom, SeededRandom, sqlstate};
 use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
 use phantom_sql::bound::codec;
@@ -46,7 +46,7 @@ pub struct Shared {
     plans: Cache<u128, Arc<Planned>>,
     next_request: RequestId,
     /// The source of randomness for volatile functions.
-    pub random: SeededRandom,
+    pub random: SecureRandom,
     /// The number of statement restarts.
     pub repeats: u64,
     /// Whether a write is waiting for the clock to issue a timestamp.
@@ -81,7 +81,7 @@ impl Shared {
             memory,
             plans: Cache::new(PLANS),
             next_request: 1,
-            random: SeededRandom::new(node.0.into()),
+            random: SecureRandom::drawn(&mut SeededRandom::new(node.0.into())),
             repeats: 0,
             awaits_stamps: false,
             sequences: Sequences::default(),

@@ -41,7 +41,7 @@ mod texts;
 mod transaction;
 
 use phantom_base::sync::{Arc, Ordering};
-use phantom_base::{Clock, Map, Nanos, NumberIndex, SeededRandom, Set};
+use phantom_base::{Clock, Map, Nanos, NumberIndex, SecureRandom, SeededRandom, Set};
 use phantom_sql::catalog::CatalogSnapshot;
 use phantom_sql::settings::REPAIR_AFTER;
 use phantom_sql::system::Usage;
@@ -163,7 +163,7 @@ pub struct Sessions {
     /// The last version given to a transaction's private catalog. No applied catalog has such a version.
     own_catalogs: u64,
     /// The source of randomness for volatile functions.
-    random: SeededRandom,
+    random: SecureRandom,
     logins: Logins,
     /// The internal sessions.
     own: own::OwnSessions,
@@ -215,7 +215,7 @@ impl Sessions {
             catalog_waits: Vec::new(),
             build_waits: Vec::new(),
             own_catalogs: OWN_CATALOGS,
-            random: SeededRandom::new(node.into()),
+            random: SecureRandom::drawn(&mut SeededRandom::new(node.into())),
             logins: Logins::new(Vec::new(), [0; 32]),
             own: own::OwnSessions::default(),
             clock_ms: 0,
@@ -245,7 +245,7 @@ impl Sessions {
     }
 
     /// Sets the source of randomness for volatile functions.
-    pub fn draw_from(&mut self, random: SeededRandom) {
+    pub fn draw_from(&mut self, random: SecureRandom) {
         self.random = random;
     }
 

@@ -22,7 +22,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{
-    Clock, Error, GroupId, LogIndex, Map, Nanos, NodeId, Result, SeededRandom, Set, Timestamp,
+    Clock, Error, GroupId, LogIndex, Map, Nanos, NodeId, Result, SecureRandom, Set, Timestamp,
     sqlstate,
 };
 use phantom_lsm::Engine;
@@ -138,7 +138,7 @@ pub struct Resources {
     /// The clock of EXPLAIN ANALYZE.
     pub clock: Arc<dyn Clock>,
     /// The source for volatile functions.
-    pub random: SeededRandom,
+    pub random: SecureRandom,
     /// A transaction that has written more bytes than this writes intents.
     pub intents_from_bytes: usize,
     /// How many runs were repeated.
@@ -560,7 +560,7 @@ impl Resources {
             clock: Arc::clone(clock),
             intents_from_bytes: leaders.intents_from_bytes,
             repeats: 0,
-            random: SeededRandom::drawn(&mut leaders.random),
+            random: SecureRandom::drawn(&mut leaders.random),
         }
     }
 }
