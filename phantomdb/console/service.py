@@ -9,7 +9,6 @@ A node loads Jinja2 and the pages with the first request, so that it starts with
 
 import logging
 from dataclasses import replace
-from ipaddress import ip_address
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Address
@@ -18,7 +17,15 @@ from phantomdb.console.sources import NodeFacts, Sources
 from phantomdb.core.events import HttpRequest
 from phantomdb.serve.admin.calls import Call, Response
 from phantomdb.serve.admin.dispatch import refusal
-from phantomdb.serve.admin.login import Guesses, NoLogin, NotAllowed, Power, is_trusted, log_in
+from phantomdb.serve.admin.login import (
+    Guesses,
+    NoLogin,
+    NotAllowed,
+    Power,
+    check_host,
+    is_trusted,
+    log_in,
+)
 
 logger = logging.getLogger(__name__)
 
@@ -76,7 +83,7 @@ class Console:
         services = self._facts.services
         if is_trusted(request):
             own = services.rebalancing.survey.membership.own
-            _check_host(request, Address.parse(own.admin).host if own.admin else "")
+            check_host(request, Address.parse(own.admin).host if own.admin else "")
         caller = await log_in(services.node, request, guesses, needs_quorum=False)
         if caller.power < Power.MONITOR:
             role, wanted = caller.role.replace('"', '""'), Power.MONITOR.role
@@ -92,21 +99,3 @@ def _notice(status: int, message: str, hint: str = "", *, refresh_s: int = 0) ->
 
     values = {"title": message[:1].upper() + message[1:], "hint": hint, "refresh_s": refresh_s}
     return Response(status, rendering.render("notice", values), _HTML)
-
-
-def _check_host(request: HttpRequest, own_host: str) -> None:
-    """Refuse a trusted local browser that has reached this node under a foreign name.
-
-    Any web site can point its own name at 127.0.0.1, and would then read the pages.
-    """
-    try:
-        client = Address.parse(request.whence).host.removeprefix("::ffff:")
-        if not ip_address(client).is_loopback:
-            return
-        named = dict(request.headers).get("host", "localhost")
-        host = Address.parse(named, default_port=80).host.lower()
-        if host not in ("localhost", own_host.lower()):
-            ip_address(host)
-    except ValueError:
-        hint = "Open it as `localhost` or by its IP address, or send a login."
-        raise NotAllowed("the console does not answer to this host name", hint=hint) from None

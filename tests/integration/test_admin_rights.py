@@ -14,6 +14,7 @@ from click.testing import CliRunner
 from kit.availability import settled
 from kit.certified import Made, certified_cluster, made_certificates
 from kit.cluster import wait_until
+from kit.console import fetch
 
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin
@@ -213,6 +214,13 @@ def test_a_login_follows_its_role_at_once(guarded: Guarded) -> None:
             replace(guarded.stranger, user=user, password="wrong").exchange("GET", "/config")[0]
             == 401
         )
+
+
+@pytest.mark.parametrize("browser", [{"user-agent": "Mozilla/5.0"}, {"accept-language": ""}])
+def test_no_web_page_reads_through_a_name_that_it_points_at_loopback(node, browser):
+    assert fetch(node, "/v1/audit", host="site.example:8008", **browser)[0] == 403
+    assert fetch(node, "/v1/audit", host="localhost:8008", **browser)[0] == 200
+    assert fetch(node, "/v1/audit", host="proxy.example:8008")[0] == 200
 
 
 def test_no_web_page_acts_through_a_trusted_browser(node: NodeProcess) -> None:

@@ -18,7 +18,14 @@ from phantomdb.core.events import HttpRequest
 from phantomdb.search.errors import SearchError
 from phantomdb.search.indexes.catalog import Index
 from phantomdb.search.indexes.sessions import SUPERUSER, Sessions
-from phantomdb.serve.admin.login import QUORUM_WAIT_S, Guesses, TooManyGuesses, is_trusted, log_in
+from phantomdb.serve.admin.login import (
+    QUORUM_WAIT_S,
+    Guesses,
+    TooManyGuesses,
+    check_browser,
+    is_trusted,
+    log_in,
+)
 
 #: For how long a login or a privilege is remembered; and a privilege without a quorum.
 REMEMBERED_S = 10.0
@@ -41,6 +48,7 @@ class Access:
     async def role_of(self, request: HttpRequest, headers: Mapping[str, str]) -> str:
         """Return the caller's role. Raises a `PhantomError` or a 429."""
         if is_trusted(request):
+            check_browser(request)
             return SUPERUSER
         shown = repr(
             (request.trust, request.said, headers.get("authorization"), "origin" in headers)

@@ -33,6 +33,7 @@ from phantomdb.serve.admin.login import (
     NoLogin,
     NotAllowed,
     TooManyGuesses,
+    check_browser,
     is_trusted,
     log_in,
 )
@@ -135,6 +136,7 @@ class AdminApi:
         power, route = ROUTES[method, request.path]
         node, caller = self.services.node, Caller()
         if power:
+            check_browser(request)
             caller = await log_in(node, request, self._guesses, needs_quorum=not is_stop)
         caller.needs(power)
         call = Call(request, caller, self.services)

@@ -15,10 +15,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import IntEnum
 from functools import partial
+from ipaddress import ip_address
 
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.world import Address
 from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP, TOKENS
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
@@ -122,6 +124,34 @@ def is_trusted(request: HttpRequest) -> bool:
     return (
         request.trust == "anyone" and not {"origin", "authorization"} & dict(request.headers).keys()
     )
+
+
+def check_host(request: HttpRequest, own_host: str = "") -> None:
+    """Refuse a trusted local client that has reached this node under a foreign name.
+
+    Any web site can point its own name at 127.0.0.1 (DNS rebinding). Its GET requests then have no
+    `Origin`, and it can read their answers.
+    """
+    try:
+        client = Address.parse(request.whence).host.removeprefix("::ffff:")
+        if not ip_address(client).is_loopback:
+            return
+        named = dict(request.headers).get("host", "localhost")
+        host = Address.parse(named, default_port=80).host.lower()
+        if host not in ("localhost", own_host.lower()):
+            ip_address(host)
+    except ValueError:
+        hint = "Open the node as `localhost` or by its IP address, or send a login."
+        raise NotAllowed("this host name is not trusted without a login", hint=hint) from None
+
+
+def check_browser(request: HttpRequest) -> None:
+    """Apply `check_host` to a trusted browser. Other programs may use any name, as proxies do."""
+    headers = dict(request.headers)
+    # A page can change the value of Accept-Language, but cannot remove the header.
+    is_browser = "accept-language" in headers or "Mozilla/" in headers.get("user-agent", "")
+    if is_browser and is_trusted(request):
+        check_host(request)
 
 
 async def log_in(
