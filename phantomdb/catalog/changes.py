@@ -15,6 +15,7 @@ import cbor2
 from phantomdb.base.errors import Remark
 from phantomdb.catalog import enumerations, namespaces
 from phantomdb.catalog.alter import AlterTable, Truncate
+from phantomdb.catalog.alter.rules import check_documents
 from phantomdb.catalog.decisions import (
     SUCCESS,
     Decision,
@@ -362,6 +363,7 @@ def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateT
     table = replace(
         table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes)
     )
+    check_documents(table)
     own = tuple(
         OwnSequence(column, identity, of, SequenceOptions.read(options))
         for column, identity, of, options in sequences

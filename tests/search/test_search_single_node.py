@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import elasticsearch
 import elasticsearch.helpers
+import psycopg
 import pytest
 from kit.certified import certified_cluster, made_certificates
 from kit.cluster import session
@@ -290,6 +291,32 @@ def test_a_role_needs_its_password_and_its_privileges(search_node, client, name)
         assert status("GET", f"/_search/scroll/{scroll_id}") == 404
     assert list(client.indices.get_mapping(index=name)[name]["mappings"]["properties"]) == ["n"]
     assert send(search_node.search, "GET", "/", headers={"origin": "http://page"})[0] == 403
+    rebound = {"host": "page.example:9200"}
+    assert send(search_node.search, "GET", "/", headers=rebound)[0] == 200
+    rebound["accept-language"] = "en"  # Only browsers are refused.
+    assert send(search_node.search, "GET", "/", headers=rebound)[0] == 403
+
+
+def test_sql_cannot_take_the_columns_of_documents_from_an_index(search_node, client, name):
+    client.index(index=name, id="1", body={"n": 1})
+    alter, option = f'ALTER TABLE es."{name}"', "phantom.search_mapping = '{}'"
+    with session(search_node) as db:
+        db.execute("CREATE TEMP TABLE plain (k int PRIMARY KEY)")
+        for statement in (
+            f"{alter} DROP _source",
+            f"{alter} RENAME _id TO id",
+            f"{alter} ALTER _source TYPE jsonb",
+            f"{alter} ALTER _source DROP NOT NULL",
+            f"ALTER TABLE plain SET ({option})",
+            f"CREATE TABLE es.wrong (k int PRIMARY KEY) WITH ({option})",
+        ):
+            with pytest.raises(psycopg.errors.InvalidTableDefinition, match="of a search index"):
+                db.execute(statement)
+        db.execute(f"{alter} ADD token uuid DEFAULT gen_random_uuid()")
+        client.index(index=name, id="2", body={"n": 2})
+        assert ids(client.search(index=name, body={"sort": ["n"]})) == ["1", "2"]
+        db.execute(f"{alter} RESET (phantom.search_mapping), DROP _version")
+        db.execute(f'DROP TABLE es."{name}"')
 
 
 def nested(depth):

@@ -239,6 +239,7 @@ class AlterTable:
             if kind == "drop_column":
                 gone = [it for it in self.related if changed.get(it.oid, it) is None]
                 _check_undrawn(draft, self.related, gone, f"column {fields[0]} of table {name}")
+        rules.check_documents(draft.get(before.oid) or before, before)
         decision = draft.decision(remarks)
         return replace(decision, objects=decision.objects | changed)
 

@@ -19,6 +19,13 @@ from phantomdb.catalog.distribution import tables as distribution
 Others = dict[int, Table | None]
 #: A table after an action, what is told of it, and what else comes or goes.
 Altered = tuple[Table, Remark | None] | tuple[Table, Remark | None, Others]
+#: The first columns of a search index's table: name, type OID and NOT NULL.
+_DOCUMENT = [
+    ("_id", 25, True),
+    ("_source", 114, True),
+    ("_version", 20, True),
+    ("_seq_no", 20, True),
+]
 
 
 def place(table: Table, name: str) -> int:
@@ -144,6 +151,23 @@ def without_key(table: Table) -> Table:
             hint="RESET the table's phantom options first.",
         )
     return replace(table, primary_key=(), primary_key_name="")
+
+
+def check_documents(table: Table, before: Table | None = None) -> None:
+    """Refuse a change that leaves a search index without the columns of its documents."""
+
+    def is_broken(of: Table) -> bool:
+        found = [(it.name, it.type_oid, it.not_null) for it in of.columns[: len(_DOCUMENT)]]
+        return of.search_mapping is not None and found != _DOCUMENT
+
+    # Earlier releases allowed such changes, and a repair may take several statements.
+    if is_broken(table) and not (before and is_broken(before)):
+        raise InvalidDefinition(
+            f'table "{table.name}" would not have the columns of a search index',
+            detail="It must begin with _id text, _source json, _version int8 and _seq_no int8, "
+            "all NOT NULL.",
+            hint="To make it an ordinary table, RESET (phantom.search_mapping) first.",
+        )
 
 
 def drop_not_null(table: Table, name: str) -> Altered:
