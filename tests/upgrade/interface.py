@@ -42,7 +42,9 @@ walk(main, "phantomdb", None)
 HEALTH_CHECKS = """/ /primary /read-write /master /leader /replica /sync /synchronous /quorum /async
     /asynchronous /standby-leader /standby_leader /read-only-sync /read-only-synchronous
     /read-only-quorum /read-only /writable /health /readiness /liveness /patroni"""
-READS = "/cluster /metrics /history /config /v1/decisions /v1/audit /v1/tokens /v1/shards"
+READS = """/cluster /metrics /history /config /v1/decisions /v1/audit /v1/tokens /v1/shards
+    /v1/rebalance /v1/rebalance/plan /v1/regions /v1/whoami /v1/scale/usage /v1/scale/plan
+    /v1/scale/policies /v1/now /v1/holds"""
 #: Requests that change something, with bodies that leave the nodes running in their roles.
 WRITES: list[tuple[str, str, object]] = [
     ("POST", "/v1/tokens", {"role": "postgres", "seconds": 60}),
@@ -57,6 +59,16 @@ WRITES: list[tuple[str, str, object]] = [
     ("DELETE", "/restart", {}),
     ("POST", "/sigterm", {"grace_s": -1}),
     ("POST", "/reinitialize", {}),
+    ("PUT", "/v1/holds", {"name": "kept", "ttl_s": 600}),
+    ("DELETE", "/v1/holds", {"name": "none"}),
+    ("PUT", "/v1/scale/policies", {"name": "busy", "metric": "cpu", "target": 60}),
+    ("DELETE", "/v1/scale/policies", {"name": "none"}),
+    ("POST", "/v1/nodes/drain", {}),
+    ("POST", "/v1/nodes/remove", {}),
+    ("PATCH", "/v1/regions", {}),
+    ("POST", "/v1/changes", {}),
+    ("POST", "/v1/backup/plan", {}),
+    ("POST", "/v1/backup/page", {}),
 ]
 #: Commands that only read, and have `--json`.
 COMMANDS = (

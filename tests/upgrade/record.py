@@ -1,7 +1,7 @@
 """Records an installed release: `python tests/upgrade/record.py PYTHON NAME`; see README.md.
 
-PYTHON is the interpreter that has the release installed. Three of its nodes take the workload
-through psql, and their directories are archived into the folder NAME beside this file.
+PYTHON is the interpreter that has the release installed. Three of its nodes take the workload,
+and their directories are archived into the folder NAME beside this file.
 """
 
 import json
@@ -16,7 +16,7 @@ HERE = Path(__file__).parent
 sys.path.append(str(HERE.parent))
 
 from kit.cluster import running_cluster, wait_caught_up  # noqa: E402
-from upgrade import interface, workload  # noqa: E402
+from upgrade import interface, surfaces, workload  # noqa: E402
 
 from phantomdb.client.processes import Cluster, NodeProcess  # noqa: E402
 
@@ -39,8 +39,10 @@ def write(cluster: Cluster) -> dict[str, list[str]]:
     """Write the workload, through each node in turn; return the release's own answers."""
     first, second, third = cluster.nodes
     psql(first, workload.OBJECTS.format(s="flushed"))
+    surfaces.write(first, "flushed")
     psql(second, workload.FILLER)
     psql(third, workload.OBJECTS.format(s="logged"))
+    surfaces.write(third, "logged")
     psql(first, workload.CHANGES)
     return {query: psql(first, query).splitlines() for query in workload.ALL_QUERIES}
 
@@ -87,17 +89,21 @@ def main(python: str, name: str) -> None:
     if folder.exists():
         sys.exit(f"{folder} exists: a recorded release is never changed")
     folder.mkdir()
-    command = (python, "-P", "-m", "phantomdb", "start")
+    options = {"command": (python, "-P", "-m", "phantomdb", "start"), **surfaces.LISTENERS}
     for kind in ("stopped", "killed"):
         with (
             TemporaryDirectory() as top,
-            running_cluster(Path(top), command=command, memory_bytes=MEMORY_BYTES) as cluster,
+            running_cluster(Path(top), memory_bytes=MEMORY_BYTES, **options) as cluster,
         ):
             answers = write(cluster)
+            save(folder / f"{kind}-surfaces.json", surfaces.read(cluster.nodes[0]))
             end(cluster, kind)
             archive(cluster, folder / f"{kind}.tar.xz")
         save(folder / f"{kind}.json", answers)
-    with TemporaryDirectory() as top, running_cluster(Path(top), command=command) as cluster:
+    with (
+        TemporaryDirectory() as top,
+        running_cluster(Path(top), **options) as cluster,
+    ):
         served = interface.served(python, cluster)
     save(folder / "interface.json", {"flags": interface.flags(python), **served})
 

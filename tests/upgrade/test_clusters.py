@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from kit.cluster import running_cluster, session
 from kit.members import wait_members
-from upgrade import workload
+from upgrade import surfaces, workload
 from upgrade.record import psql
 
 from phantomdb.client.processes import NodeProcess
@@ -18,6 +18,7 @@ ARCHIVES = sorted(
     for file in Path(__file__).parent.glob("*/*.tar.xz")
     if (file.parent / "interface.json").exists()
 )
+SURFACES = sorted(Path(__file__).parent.glob("*/*-surfaces.json"))
 
 
 def extract(archive: Path, folder: Path) -> dict[str, list[str]]:
@@ -93,6 +94,16 @@ def test_a_cluster_of_a_release_is_upgraded_and_then_grows(release: str, tmp_pat
         stale = {f"SET phantom.follower_reads = bounded; {it}": expected[it] for it in expected}
         check_answers(joiner, expected | stale)
         check_rules(joiner, "logged")
+
+
+@pytest.mark.parametrize("answers", SURFACES, ids=lambda file: f"{file.parent.name}-{file.stem}")
+def test_keys_documents_vectors_and_sagas_of_a_release_go_on(answers: Path, tmp_path: Path) -> None:
+    extract(answers.with_name(answers.name.replace("-surfaces.json", ".tar.xz")), tmp_path)
+    with running_cluster(tmp_path, **surfaces.LISTENERS) as cluster:
+        for node in cluster.nodes:
+            assert surfaces.read(node) == json.loads(answers.read_text())
+        for node, name in zip(cluster.nodes, workload.SCHEMAS, strict=False):
+            surfaces.check_writes(node, name)
 
 
 def test_both_kinds_of_a_release_are_recorded() -> None:

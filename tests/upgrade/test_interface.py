@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from kit.cluster import running_cluster
 from kit.gauges import answer_of
-from upgrade import interface
+from upgrade import interface, surfaces
 
 from phantomdb.client.processes import NodeProcess
 
@@ -20,7 +20,7 @@ def today(tmp_path_factory: pytest.TempPathFactory) -> dict[str, set[str]]:
     """Observe the installed package. Some keys appear only once the members have caught up."""
     found = {"flags": interface.flags(sys.executable)}
     wanted = {key for file in RECORDED for key in json.loads(file.read_text())["json_keys"]}
-    with running_cluster(tmp_path_factory.mktemp("interface")) as cluster:
+    with running_cluster(tmp_path_factory.mktemp("interface"), **surfaces.LISTENERS) as cluster:
         for _ in range(LOOKS_MAX):
             for kind, names in interface.served(sys.executable, cluster).items():
                 found.setdefault(kind, set()).update(names)

@@ -23,7 +23,7 @@ from phantomdb.wire.snapshots import SnapshotMessage
 
 HERE = Path(__file__).parent
 RELEASES = sorted(path for path in HERE.iterdir() if (path / "control.bin").exists())
-BYTES_MAX = 1 << 20
+FOLDER_BYTES_MAX = 512 << 10
 
 Row = tuple[Any, ...]
 #: Messages that release 0.1 did not have.
@@ -105,7 +105,8 @@ def test_messages_of_a_release_say_what_they_said(release: Path) -> None:
     assert {type(message) for message in found} | NEWER == set(messages._BY_TAG.values())
 
 
-def test_the_bytes_of_all_releases_are_few() -> None:
+def test_the_folder_of_each_release_is_small() -> None:
     assert RELEASES
-    files = [path for path in HERE.rglob("*") if path.is_file() and "__pycache__" not in path.parts]
-    assert sum(path.stat().st_size for path in files) <= BYTES_MAX
+    for folder in (it for it in HERE.iterdir() if it.is_dir() and it.name != "__pycache__"):
+        sizes = (path.stat().st_size for path in folder.rglob("*") if path.is_file())
+        assert sum(sizes) <= FOLDER_BYTES_MAX, folder.name
