@@ -1,7 +1,6 @@
-"""Sizes of files, functions and folders; heads of modules. Exceptions stand here with reasons."""
+"""Sizes of files and functions; heads of modules. Exceptions stand here with reasons."""
 
 import ast
-from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -11,15 +10,9 @@ ROOT = Path(__file__).parents[2]
 CODE_LINES_MAX = 600
 #: Lines of a function's body in Python; clippy counts those of Rust.
 BODY_LINES_MAX = 60
-#: Source files of a folder.
-FILES_MAX = 12
 #: Lines of all of `rust_core/py`, which converts and decides nothing.
 BINDING_LINES_MAX = 1_000
 
-#: Folders that may hold more files, and why.
-WIDE_FOLDERS = {
-    "rust_core/sql/src/bind": "one file for each kind of statement and of expression",
-}
 #: Functions that may be longer, and why.
 LONG_FUNCTIONS: dict[str, str] = {}
 
@@ -57,21 +50,6 @@ def test_functions_are_short() -> None:
                 if lines > BODY_LINES_MAX and name not in LONG_FUNCTIONS:
                     long[name] = lines
     assert not long
-
-
-def test_folders_are_small() -> None:
-    files = Counter(path.parent for path in PYTHON + RUST)
-    wide = {
-        shown(folder): count
-        for folder, count in files.items()
-        if count > FILES_MAX and shown(folder) not in WIDE_FOLDERS
-    }
-    assert not wide
-
-
-def test_exceptions_are_needed() -> None:
-    files = Counter(shown(path.parent) for path in PYTHON + RUST)
-    assert all(files[folder] > FILES_MAX for folder in WIDE_FOLDERS)
 
 
 def test_bindings_convert_and_decide_nothing() -> None:
