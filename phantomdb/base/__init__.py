@@ -1,1 +1,1 @@
-"""Foundations: errors, settings, and the `World` that a simulation replaces."""
+"""Foundations: errors, settings, callback checks, and the `World` that a simulation replaces."""

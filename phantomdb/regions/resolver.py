@@ -12,6 +12,7 @@ import psycopg
 from psycopg.adapt import PyFormat, Transformer
 from psycopg.pq import Format
 
+from phantomdb.base.callbacks import check_ran, is_lazy
 from phantomdb.base.errors import UsageError
 from phantomdb.client.errors import describe
 from phantomdb.regions.resolution import Conflict, Encoded, Resolver
@@ -42,6 +43,8 @@ def load(name: str) -> Resolver:
         raise UsageError(f"cannot load the resolver {name}: {describe(error)}") from error
     if not callable(found):
         raise UsageError(f"the resolver {name} is not a function")
+    if is_lazy(found):
+        raise UsageError(f"the resolver {name} must be a plain function, not async or a generator")
     resolver: Resolver = found
     return resolver
 
@@ -56,6 +59,7 @@ def merge(
         merged = resolver(
             Conflict(table.name, _values(table, table.decode_key(key)), base, earlier, later)
         )
+        check_ran(merged, "the resolver")
         if merged is None:
             return None
         if not _has_columns(merged, table):

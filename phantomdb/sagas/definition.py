@@ -3,7 +3,6 @@
 This module needs no driver, so sagas can be declared where psycopg is not installed.
 """
 
-import inspect
 import json
 import math
 from collections.abc import Callable, Mapping
@@ -11,6 +10,7 @@ from dataclasses import KW_ONLY, dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
+from phantomdb.base.callbacks import is_lazy
 from phantomdb.sagas.machine import Shape
 
 if TYPE_CHECKING:
@@ -202,7 +202,5 @@ def _check_name(name: object, what: str) -> None:
 def _check_function(function: object, what: str) -> None:
     if not callable(function):
         raise TypeError(f"{what} must be a function, not {function!r}")
-    # Calling one of these runs none of its body, and the step would count as done.
-    lazy = (inspect.iscoroutinefunction, inspect.isasyncgenfunction, inspect.isgeneratorfunction)
-    if any(is_kind(function) for is_kind in lazy):
+    if is_lazy(function):
         raise TypeError(f"{what} must be a plain function, not async or a generator")

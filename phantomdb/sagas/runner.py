@@ -19,6 +19,7 @@ from typing import NamedTuple, TypeVar
 import psycopg
 from psycopg.pq import PipelineStatus, TransactionStatus
 
+from phantomdb.base.callbacks import NotRun, check_ran
 from phantomdb.client.errors import OutcomeUnknown
 from phantomdb.client.pool import Connection, Pool
 from phantomdb.client.transactions import Call, check_open, execute, is_transient
@@ -200,9 +201,11 @@ class Runner:
             connect=connect,
         )
         if record.progress.state == "running":
-            return payload.encode(definition.function(step), f"the result of step {step.name!r}")
+            result = definition.function(step)
+            check_ran(result, "the step")
+            return payload.encode(result, f"the result of step {step.name!r}")
         assert definition.compensate is not None, "the machine passes over steps without one"
-        definition.compensate(step)
+        check_ran(definition.compensate(step), "the compensation")
         return None
 
     def _after_success(self, result_json: str | None) -> _Move:
@@ -224,7 +227,7 @@ class Runner:
             return _Move(after, Event("refused", error=detail))
         retry, failures = self._saga.steps[progress.position].retry, progress.failures + 1
         self._log(logging.WARNING, f"{what} failed, attempt {failures} of {retry.attempts}", cause)
-        is_final = failures >= retry.attempts or isinstance(cause, payload.InvalidPayload)
+        is_final = failures >= retry.attempts or isinstance(cause, payload.InvalidPayload | NotRun)
         after = machine.fail(steps, progress, f"{what}: {detail}", is_final=is_final)
         pause_s = retry.pause_s(failures) * random.uniform(1 - JITTER, 1 + JITTER)
         pause_s = max(0, min(pause_s, self._left_s(after)))

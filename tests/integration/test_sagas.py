@@ -93,6 +93,10 @@ def finish(db, saga, **options):
 BOOM, NO = RuntimeError("boom \0\ud800"), Refused("no")
 
 
+async def later(_):
+    pass
+
+
 @pytest.mark.parametrize(
     ("steps", "faults", "state", "expected"),
     [
@@ -111,6 +115,10 @@ BOOM, NO = RuntimeError("boom \0\ud800"), Refused("no")
         ("a bp c", {"c": [NO]}, "stuck", "a b"),
         ("a b", {"b": [NO], "-a": [BOOM]}, "compensated", "a -a"),
         ("a b", {"b": [NO], "-a": [BOOM, BOOM]}, "stuck", "a"),
+        ("a b", {"b": [later]}, "compensated", "a -a"),
+        ("a b", {"b": [NO], "-a": [later]}, "stuck", "a"),
+        ("ax b", {"b": [NO], "-a": [later]}, "stuck", "a -a"),
+        ("a b", {"b": [NO], "-a": [lambda step: step.db.execute("SELECT")]}, "compensated", "a -a"),
     ],
 )
 def test_failures_lead_forward_back_or_to_an_operator(db, steps, faults, state, expected):
