@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from kit.applications import eventually
 from kit.availability import status
 from kit.cluster import session, wait_until
 from kit.kubernetes import BIN, Kubelet, control_plane, has_kubernetes
@@ -50,6 +51,16 @@ def resize(plane, namespace, count):
 
 def replicas(plane, namespace):
     return plane.get(namespace, "statefulset", "phantomdb")["spec"]["replicas"]
+
+
+def claims(plane, namespace):
+    """Return the ids of the volume claims that are not being deleted, by name."""
+    found = [it["metadata"] for it in plane.get(namespace, "pvc")["items"]]
+    return {it["name"]: it["uid"] for it in found if "deletionTimestamp" not in it}
+
+
+def wait_pods(plane, namespace, count):
+    eventually(lambda: len(plane.get(namespace, "pods")["items"]) == count)
 
 
 def test_the_manifests_form_a_cluster_that_grows_and_shrinks_and_grows_again(plane, tmp_path):
@@ -124,6 +135,54 @@ def test_the_provider_repeats_safely_and_deletes_only_the_pod_that_it_names(plan
         provider.nodes(Members("c2", {"n1": "127.0.0.1:1"}))
     with pytest.raises(ProviderFailed, match=r"cannot read StatefulSet calls/other: .* forbidden"):
         KubernetesProvider(["other"], "calls", kubeconfig, timeout_s=30).nodes(MEMBERS)
+
+
+def test_scaling_to_zero_keeps_every_volume_and_only_a_release_deletes_one(plane):
+    kubeconfig = install(plane, "kept")
+    provider = KubernetesProvider(["phantomdb"], "kept", kubeconfig, timeout_s=30)
+    provider.grow(5, MEMBERS)
+    wait_pods(plane, "kept", 5)
+    before = claims(plane, "kept")
+    for count in (0, 5):
+        resize(plane, "kept", count)
+        wait_pods(plane, "kept", count)
+    assert (claims(plane, "kept"), len(before)) == (before, 5)
+
+    with pytest.raises(ProviderFailed, match="still a member"):
+        provider.release("phantomdb-4", Members("c1", {"phantomdb-4": "127.0.0.1:1"}))
+    provider.release("phantomdb-4", MEMBERS)
+    # A scaler that was killed between its two steps has only lowered the replicas.
+    resize(plane, "kept", 3)
+    provider.release("phantomdb-3", MEMBERS)
+    assert claims(plane, "kept").items() == set(sorted(before.items())[:3])
+    assert replicas(plane, "kept") == 3
+
+    account = "--as=system:serviceaccount:kept:phantomdb-scaler"
+    asked = plane.attempt("kubectl", "auth", "can-i", "-n", "kept", account, "delete", "pvc/other")
+    assert asked.stdout.strip() == "no"
+
+
+def test_growth_gives_an_old_claim_only_to_the_member_that_owns_it(plane):
+    provider = KubernetesProvider(["phantomdb"], "left", install(plane, "left"), timeout_s=30)
+    provider.grow(4, MEMBERS)
+    wait_pods(plane, "left", 4)
+    before = claims(plane, "left")
+    resize(plane, "left", 3)
+    with pytest.raises(ProviderFailed, match="kubectl delete pvc -n left data-phantomdb-3"):
+        provider.grow(4, MEMBERS)
+    assert replicas(plane, "left") == 3
+    provider.grow(4, Members("c1", {**MEMBERS.peers, "phantomdb-3": "127.0.0.1:2"}))
+    assert (replicas(plane, "left"), claims(plane, "left")) == (4, before)
+
+
+def test_the_role_of_earlier_manifests_still_grows_and_shrinks(plane):
+    provider = KubernetesProvider(["phantomdb"], "old", install(plane, "old"), timeout_s=30)
+    [scale, *_] = plane.get("old", "role", "phantomdb-scaler")["rules"]
+    only_scale = json.dumps({"rules": [scale]})
+    plane.run("kubectl", "patch", "-n", "old", "role/phantomdb-scaler", "-p", only_scale)
+    provider.grow(4, MEMBERS)
+    provider.release("phantomdb-3", MEMBERS)
+    assert replicas(plane, "old") == 3
 
 
 def test_a_silent_server_and_a_broken_kubeconfig_are_failures_with_a_reason(plane, tmp_path):

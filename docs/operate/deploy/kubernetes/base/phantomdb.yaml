@@ -40,13 +40,13 @@ metadata:
   name: phantomdb
   labels: {app.kubernetes.io/name: phantomdb}
 spec:
-  # `replicas` is left out on purpose. Applying this file again would reset it, and delete nodes
+  # `replicas` is left out on purpose. Applying this file again would reset it, and stop nodes
   # that were not drained. Set it once: kubectl scale statefulset phantomdb --replicas 3
   serviceName: phantomdb-nodes
   # The first three nodes wait for each other.
   podManagementPolicy: Parallel
-  # A removed node's volume cannot be used again.
-  persistentVolumeClaimRetentionPolicy: {whenScaled: Delete, whenDeleted: Retain}
+  # Only the scaler deletes a claim, after its node has been drained and removed.
+  persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   minReadySeconds: 5
   selector:
     matchLabels: {app.kubernetes.io/name: phantomdb, app.kubernetes.io/component: node}

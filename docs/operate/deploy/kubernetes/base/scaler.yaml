@@ -15,6 +15,23 @@ rules:
     resources: [statefulsets/scale]
     resourceNames: [phantomdb]
     verbs: [get, patch]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [phantomdb]
+    verbs: [get]
+  # A Role has no patterns, so it names the claims of the largest cluster, and reaches no others.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames: [
+      data-phantomdb-0, data-phantomdb-1, data-phantomdb-2, data-phantomdb-3, data-phantomdb-4,
+      data-phantomdb-5, data-phantomdb-6, data-phantomdb-7, data-phantomdb-8, data-phantomdb-9,
+      data-phantomdb-10, data-phantomdb-11, data-phantomdb-12, data-phantomdb-13, data-phantomdb-14,
+      data-phantomdb-15, data-phantomdb-16, data-phantomdb-17, data-phantomdb-18, data-phantomdb-19,
+      data-phantomdb-20, data-phantomdb-21, data-phantomdb-22, data-phantomdb-23, data-phantomdb-24,
+      data-phantomdb-25, data-phantomdb-26, data-phantomdb-27, data-phantomdb-28, data-phantomdb-29,
+      data-phantomdb-30, data-phantomdb-31
+    ]
+    verbs: [get, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

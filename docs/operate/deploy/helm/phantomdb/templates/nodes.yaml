@@ -28,14 +28,14 @@ spec:
   {{- if not (or $zone (kindIs "invalid" $.Values.replicas)) }}
   {{- if lt (int $.Values.replicas) 3 }}{{ fail "replicas must be at least 3" }}{{ end }}
   {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
-  # An upgrade must not reset the size: that would delete nodes that were not drained.
+  # An upgrade must not reset the size: that would stop nodes that were not drained.
   replicas: {{ if $live }}{{ $live.spec.replicas }}{{ else }}{{ $.Values.replicas }}{{ end }}
   {{- end }}
   serviceName: {{ $name }}-nodes
   # The first three nodes wait for each other.
   podManagementPolicy: Parallel
-  # A removed node's volume cannot be used again.
-  persistentVolumeClaimRetentionPolicy: {whenScaled: Delete, whenDeleted: Retain}
+  # Only the scaler deletes a claim, after its node has been drained and removed.
+  persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   minReadySeconds: 5
   selector:
     matchLabels: {{ $pods }}
