@@ -77,7 +77,10 @@ def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress:
         ranges = [cbor2.loads(row) for row in new.rows(keys.SHARD_RANGES)]
         groups = max((first + count for first, count, *_ in ranges), default=keys.ROWS_GROUP)
         now = time.time_ns() // 1_000_000 << COUNTER_BITS
-        new.finish(groups, _system_rows(new), at.ts, now)
+        # History begins after all that the old cluster has issued. Otherwise a feed could resume
+        # from one of its marks, and keep rows that this cluster does not have.
+        begin = max(now, after + 1)
+        new.finish(groups, _system_rows(new), begin, begin)
 
 
 def _system_rows(new: Restorer) -> list[RowWrite]:

@@ -69,7 +69,7 @@ def lines(window: Window) -> Iterator[str]:
                 "ts": str(window.upto if is_resent else change.ts),
             }
         )
-    yield json.dumps({"resolved": str(window.upto)})
+    yield json.dumps({"resolved": str(window.upto), "mark": f"{window.upto}@{window.cluster}"})
 
 
 @dataclass(slots=True)
@@ -83,14 +83,19 @@ class Feed:
     _held: int = 0
 
     def run(
-        self, after: int | None, every_s: float | None, write: Callable[[Window], None]
+        self,
+        after: int | None,
+        every_s: float | None,
+        write: Callable[[Window], None],
+        cluster: str = "",
     ) -> None:
         """Pass one window after another to `write`, or just one if `every_s` is `None`.
 
-        Without `after`, the first window has all rows. Raises `PhantomError`.
+        Without `after`, the first window has all rows. `cluster` is the id of the cluster that
+        `after` comes from, if that is known. Raises `PhantomError`.
         """
         # The first request checks the names and the start, so that a refused feed leaves no hold.
-        window = self.source.window(self.tables, after)
+        window = self.source.window(self.tables, after, cluster=cluster)
         self._held = window.upto if after is None else after
         with self._holding():
             while True:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any, Self
 
 from phantomdb.client.admin import Absent, Admin
-from phantomdb.feed.connection import ClusterConnection
+from phantomdb.feed.connection import ClusterConnection, Gap
 from phantomdb.feed.windows import Window
 
 #: A timestamp is milliseconds, shifted by this many bits, plus a counter.
@@ -107,20 +107,32 @@ class Source:
             for it in self.connection.json("GET", "/v1/holds")
         ]
 
-    def window(self, tables: Sequence[str], after: int | None, upto: int | None = None) -> Window:
+    def window(
+        self,
+        tables: Sequence[str],
+        after: int | None,
+        upto: int | None = None,
+        *,
+        cluster: str = "",
+        by_number: bool = False,
+    ) -> Window:
         """Return the commits in `(after, upto]`, or all rows at `upto` if `after` is `None`.
 
         `tables` are names as in SQL, and `upto` is the present by default. Raises `Gap` if the
-        cluster no longer has all of the changes.
+        cluster no longer has all of the changes, or is not the `cluster` that `after` comes from.
+        A caller that tracks columns `by_number` gets no reset when a name passes to another column.
         """
+        if cluster and cluster != self.cluster_id():
+            raise Gap(f"timestamp {after} is of cluster {cluster}, but this is {self.cluster_id()}")
+        path = "/v1/changes?columns=numbered" if by_number else "/v1/changes"
         body = {"database": self._database, "tables": list(tables), "from": _text(after)}
-        first = self.connection.json("POST", "/v1/changes", body | {"to": _text(upto)})
+        first = self.connection.json("POST", path, body | {"to": _text(upto)})
 
         def read(cursor: str) -> Mapping[str, Any]:
             position = {"to": first["to"], "cursor": cursor}
-            return dict(self.connection.json("POST", "/v1/changes", body | position))
+            return dict(self.connection.json("POST", path, body | position))
 
-        return Window(after, first, read)
+        return Window(after, first, read, self.connection.cluster)
 
 
 def _text(ts: int | None) -> str | None:

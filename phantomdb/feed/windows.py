@@ -22,6 +22,8 @@ class Column:
     type_oid: int
     typmod: int
     not_null: bool
+    #: Its `attnum`, which a new name does not change; 0 from a node of an earlier release.
+    number: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +37,8 @@ class Table:
     key: tuple[str, ...]
     #: Whether the window has all of its rows, which replace a copy, instead of their changes.
     is_reset: bool
+    #: The timestamp of its last schema change; `None` from a node of an earlier release.
+    altered: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,21 +56,18 @@ class Window:
     """The commits in `(after, upto]`, or the rows at `upto` if `after` is `None`."""
 
     def __init__(
-        self, after: int | None, first: Mapping[str, Any], read: Callable[[str], Mapping[str, Any]]
+        self,
+        after: int | None,
+        first: Mapping[str, Any],
+        read: Callable[[str], Mapping[str, Any]],
+        cluster: str = "",
     ) -> None:
         """`first` is the first response, and `read` returns the one at a cursor."""
         self.after = after
         self.upto = int(first["to"])
-        self.tables = [
-            Table(
-                it["name"],
-                it["oid"],
-                tuple(Column(*column[:4]) for column in it["columns"]),
-                tuple(it["key"]),
-                it["reset"],
-            )
-            for it in first["tables"]
-        ]
+        #: The id of the cluster. Timestamps mean nothing in another, such as a restored one.
+        self.cluster = cluster
+        self.tables = [_table(it) for it in first["tables"]]
         self._first = first
         self._read = read
 
@@ -79,6 +80,16 @@ class Window:
             if response["cursor"] is None:
                 return
             response = self._read(response["cursor"])
+
+
+def _table(shown: Mapping[str, Any]) -> Table:
+    numbers = shown.get("numbers") or [0] * len(shown["columns"])
+    columns = tuple(
+        Column(it[0], it[1], it[2], it[3], number)
+        for it, number in zip(shown["columns"], numbers, strict=True)
+    )
+    altered = int(shown["altered"]) if "altered" in shown else None
+    return Table(shown["name"], shown["oid"], columns, tuple(shown["key"]), shown["reset"], altered)
 
 
 def _changes(table: Table, rows: list[Any]) -> Iterator[Change]:

@@ -3,6 +3,7 @@
 import json
 import shutil
 import stat
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,7 +23,7 @@ from phantomdb.backup.copying import Copier
 from phantomdb.backup.folder import Folder
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin
-from phantomdb.feed import Source
+from phantomdb.feed import Gap, Source
 
 
 @dataclass
@@ -81,10 +82,13 @@ def values(cluster):
 
 
 def test_a_restore_has_the_commits_up_to_its_time_and_goes_on_from_there(made, tmp_path):
+    old_mark = time.time_ns() // 1_000_000 << 16
     with restored(made.folder, tmp_path, made.times[1]) as cluster:
         [node] = cluster.nodes
         assert values(cluster) == ["full", "before"]
         with session(node) as db, Source(Admin(node.admin)) as source:
+            with pytest.raises(Gap):  # The old cluster had later commits than those restored.
+                source.window(["t"], old_mark)
             assert db.execute("SELECT k FROM t WHERE v = 'before'").fetchall() == [(3,)]
             assert db.execute("INSERT INTO t DEFAULT VALUES RETURNING k > 3").fetchone() == (True,)
             db.execute("CREATE TABLE u (k int)")

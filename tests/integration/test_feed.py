@@ -123,6 +123,8 @@ def test_values_are_the_text_that_sql_gives(db, source):
         ("ALTER TABLE fed.t ADD n int DEFAULT 5", True),
         ("SELECT create_distributed_table('fed.t', 'k', shard_count => 4)", True),
         ("DROP TABLE fed.t; CREATE TABLE fed.t (k int PRIMARY KEY, v text)", True),
+        ("ALTER TABLE fed.t DROP v; ALTER TABLE fed.t ADD v text", True),
+        ("ALTER TABLE fed.t RENAME TO u; ALTER TABLE fed.u RENAME TO t", False),
         ("CREATE INDEX ON fed.t (v)", False),
     ],
 )
@@ -135,6 +137,103 @@ def test_a_change_that_leaves_no_versions_resets_the_table(db, source, statement
     assert second.tables[0].is_reset == is_reset
     copy = apply_lines(printed(first) + printed(second))
     assert rows_of(copy, "fed.t") == sorted(db.execute("TABLE fed.t"))
+
+
+@pytest.mark.parametrize(
+    ("other", "swap"),
+    [
+        ("fed.u", "ALTER TABLE fed.t RENAME TO retired; ALTER TABLE fed.u RENAME TO t"),
+        ("staged.t", "DROP TABLE fed.t; ALTER TABLE staged.t SET SCHEMA fed"),
+        ("staged.t", "DROP SCHEMA fed CASCADE; ALTER SCHEMA staged RENAME TO fed"),
+    ],
+)
+def test_a_table_that_takes_over_the_name_resets_the_copy(db, source, other, swap):
+    db.execute(f"CREATE SCHEMA staged; CREATE TABLE {other} (k int PRIMARY KEY, v text)")
+    try:
+        distribute(db, other, "k", shards=2)
+        db.execute(f"INSERT INTO fed.t VALUES (1, 'old'); INSERT INTO {other} VALUES (2, 'new')")
+        first, before_swap = source.window(["fed.t"], None), source.now()
+        db.execute(swap)
+        second = source.window(["fed.t"], first.upto)
+        assert rows_of(apply_lines(printed(first) + printed(second)), "fed.t") == [(2, "new")]
+        assert not source.window(["fed.t"], second.upto).tables[0].is_reset
+        with pytest.raises(PhantomError, match="had another name"):
+            source.window(["fed.t"], first.upto, before_swap)
+    finally:
+        db.execute("DROP SCHEMA IF EXISTS staged CASCADE")
+
+
+def test_a_database_that_takes_over_the_name_resets_the_copy(sharding_node, db):
+    for name in ("live", "staged"):
+        db.execute(f"CREATE DATABASE {name}")
+        with psycopg.connect(db.info.dsn, dbname=name, autocommit=True) as other:
+            other.execute(f"CREATE TABLE t AS SELECT '{name}'::text AS v")
+    try:
+        with Source(Admin(sharding_node.admin), "live") as source:
+            first = printed(source.window(["t"], None))
+            db.execute("DROP DATABASE live WITH (FORCE)")
+            db.execute("ALTER DATABASE staged RENAME TO live")
+            second = printed(source.window(["t"], int(first[-1]["resolved"])))
+        assert rows_of(apply_lines(first + second), "t") == [("staged",)]
+    finally:
+        for name in ("live", "staged"):
+            db.execute(f"DROP DATABASE IF EXISTS {name} WITH (FORCE)")
+
+
+def test_a_reader_gets_one_audit_row_however_often_it_polls(sharding_node, db, source):
+    admin = Admin(sharding_node.admin)
+    db.execute("INSERT INTO fed.t SELECT n, repeat('x', 10000) FROM generate_series(1, 200) n")
+    db.execute("CREATE TABLE fed.secret (k int)")
+    oids = [str(source.window([it], None).tables[0].oid) for it in ("fed.t", "fed.secret")]
+
+    def audited():
+        rows = json.loads(admin.ask("GET", "/v1/audit?limit=50"))
+        found = [(it["role"], it["detail"]["tables"]) for it in rows if "tables" in it["detail"]]
+        return [it for it in found if it[1].keys() & set(oids)]
+
+    wanted = [("postgres", {oids[0]: "fed.t"}), ("postgres", {oids[1]: "fed.secret"})]
+    for after in (None, source.now(), source.now()):
+        list(source.window(["fed.t"], after).changes())
+    assert audited() == wanted
+
+    # A reader that begins at a cursor is audited too, with the tables that it really reads.
+    page = source.connection.json("POST", "/v1/changes", {"tables": ["fed.t", "fed.secret"]})
+    db.execute("CREATE ROLE keeper SUPERUSER LOGIN PASSWORD 'secret'")
+    try:
+        body = {"tables": ["a", "b"], "to": page["to"], "cursor": page["cursor"]}
+        Admin(sharding_node.admin, user="keeper", password="secret").ask(
+            "POST", "/v1/changes", body
+        )
+    finally:
+        db.execute("DROP ROLE keeper")
+    assert audited()[-1] == ("keeper", wanted[0][1] | wanted[1][1])
+
+
+def test_the_pages_of_a_backup_are_audited_once_even_without_a_plan(sharding_node, source):
+    def audited():
+        rows = json.loads(Admin(sharding_node.admin).ask("GET", "/v1/audit?limit=50"))
+        return [(it["act"], it["detail"]) for it in rows]
+
+    plan, later = source.connection.json("POST", "/v1/backup/plan"), str(source.now())
+    for upto in (plan["to"], later):
+        for part in plan["parts"][:2]:
+            source.connection.request("POST", "/v1/backup/page", {"part": part, "to": upto})
+    assert audited()[-2:] == [
+        ("POST /v1/backup/plan", {"read": "full backup", "ts": plan["to"]}),
+        ("POST /v1/backup/page", {"read": "full backup", "ts": later}),
+    ]
+    body = {"part": plan["parts"][1], "from": plan["to"], "to": later}
+    source.connection.request("POST", "/v1/backup/page", body)
+    assert {"read": "backup of changes"} in [detail for _, detail in audited()]
+
+
+def test_a_mark_resumes_only_in_its_own_cluster(sharding_node, db, source):
+    mark = printed(source.window(["fed.t"], None))[-1]
+    db.execute("INSERT INTO fed.t VALUES (1, 'a')")
+    feed = ("feed", "fed.t", "--address", sharding_node.admin, "--once", "--from")
+    assert run(*feed, mark["mark"])[0]["key"] == {"k": 1}
+    done = attempt(*feed, f"{mark['resolved']}@{'0' * 16}")
+    assert (done.returncode, done.stdout, "without --from" in done.stderr) == (3, "", True)
 
 
 def test_the_command_resumes_after_a_mark_and_leaves_a_hold(sharding_node, db, source):

@@ -29,7 +29,7 @@ def _write(window: Window) -> None:
     "--from",
     "start",
     metavar="T",
-    help="Begin after this `resolved` timestamp, or `now`. Default: begin with all rows.",
+    help="Begin after this `mark` or `resolved` timestamp, or `now`. Default: begin with all rows.",
 )
 @click.option("--database", default="", help="The tables' database. Default: the first one.")
 @click.option(
@@ -57,20 +57,22 @@ def feed(
 ) -> None:
     """Print the committed changes of tables as JSON lines, until stopped. Needs phantom_admin.
 
-    A change has `table`, `key`, `before`, `after` and `ts`. A line {"resolved": T} says that all
-    changes up to T were printed. If changes are gone, the feed fails.
+    A change has `table`, `key`, `before`, `after` and `ts`. A line with `resolved` says that all
+    changes up to that timestamp were printed, and has the `mark` to resume from. If changes are
+    gone, or the mark is of another cluster, the feed fails.
     """
-    if start is not None and not re.fullmatch(r"now|[0-9]{1,18}", start):
+    if start is not None and not re.fullmatch(r"now|[0-9]{1,18}(@[0-9a-f]{16})?", start):
         raise UsageError(
-            f"--from {start!r} is neither `now` nor the timestamp of a `resolved` line"
+            f"--from {start!r} is neither `now` nor the mark or timestamp of a `resolved` line"
         )
+    at, _, cluster = (start or "").partition("@")
     on_sigterm(0)
     with Source(api.admin, database) as source:
-        after = source.now() if start == "now" else None if start is None else int(start)
+        after = source.now() if at == "now" else int(at) if at else None
         hold = (name, _NAMED_S) if name else (f"feed-{secrets.token_hex(4)}", _UNNAMED_S)
         try:
             Feed(source, list(dict.fromkeys(tables)), *hold).run(
-                after, None if once else every_s, _write
+                after, None if once else every_s, _write, cluster
             )
         except Gap as gap:
             hint = "Start the feed without --from to get all rows again."

@@ -79,12 +79,18 @@ class Changes:
 
     async def row_at(self, relation: int, number: int, at: int) -> bytes | None:
         """Return the system row whose key is `number`, as of a timestamp."""
+        found = await self.version_at(relation, number, at)
+        return found[1] if found else None
+
+    async def version_at(self, relation: int, number: int, at: int) -> tuple[int, bytes] | None:
+        """Like `row_at`, but return the row's commit timestamp with it."""
         payload, _ = await self._ask("row", relation, number, at)
         if not (versions := bytes(payload)):
             return None
         *_, key_bytes, _ = _HEAD.unpack_from(versions)
-        # A value begins with a byte of flags.
-        return versions[_HEAD.size + int(key_bytes) + 1 :]
+        # A key ends with its inverted timestamp, and a value begins with a byte of flags.
+        end = _HEAD.size + int(key_bytes)
+        return 2**64 - 1 - int.from_bytes(versions[end - 8 : end], "big"), versions[end + 1 :]
 
     async def size_bytes(self, group: int, at: int) -> int:
         """Estimate a group's stored bytes. `at` is a recent timestamp."""

@@ -4,6 +4,7 @@
 dispatch  routes a request, authenticates it, and maps errors to responses
 calls     the arguments and results of route handlers
 login     authentication and access levels
+readers   which reads of data need an audit row
 patroni   Patroni's routes: the cluster, its history, switchovers, restarts
 config    /config
 records   the routes under /v1: decisions, audit, tokens

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Protocol, Self, TypeVar
 
@@ -18,6 +18,7 @@ from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest, Payload
 from phantomdb.core.rows import RowWrite
 from phantomdb.serve.admin.login import Caller, Power
+from phantomdb.serve.admin.readers import Readers
 
 _T = TypeVar("_T")
 #: The most objects and arrays in a body. The deepest valid body has three.
@@ -52,6 +53,7 @@ class Services:
     random: Random
     rebalancing: Operations
     scaling: ScalingOperations
+    readers: Readers = field(default_factory=Readers)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +109,12 @@ class Call:
             "detail": detail,
         }
         await Journal(node, AUDIT).append(entry, beside)
+
+    async def audit_read(self, detail: Mapping[str, object]) -> None:
+        """Audit a read of data, unless this caller has lately made one with the same detail."""
+        host = self.request.whence.rpartition(":")[0]
+        session = self.caller, host, json.dumps(detail)
+        await self.services.readers.admit(session, lambda: self.audit(detail))
 
     def future(self, text: str) -> datetime:
         """Parse a future time with a time zone. Raises `UsageError`."""

@@ -1,10 +1,11 @@
-"""The admin routes on which backups and change feeds rest. They keep no state between requests.
+"""The admin routes on which backups and change feeds rest. Any node can continue any read.
 
 ```text
 routes      the table of routes, and the check that a client still talks to the same cluster
 timestamps  timestamps in requests
 holds       /v1/holds: retention holds
 tables      /v1/changes: the changes of tables, as text
+followed    the table that a name means in a window, and whether a copy of it must be reset
 stored      /v1/backup: the stored bytes of all groups
 ```
 """

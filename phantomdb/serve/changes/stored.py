@@ -38,6 +38,12 @@ async def _abandoned(survey: Survey) -> list[int]:
     return dead
 
 
+async def _audit(call: Call, after: int | None, upto: int) -> None:
+    """Audit each full backup, and each session that follows the changes."""
+    full = {"read": "full backup", "ts": str(upto)}
+    await call.audit_read(full if after is None else {"read": "backup of changes"})
+
+
 async def plan(call: Call) -> Response:
     """Return the present moment, and the parts of a backup up to it.
 
@@ -52,6 +58,7 @@ async def plan(call: Call) -> Response:
     inherited: list[object] = taken(body, "skipped", [])
     if after is not None and (lost := [it for it in skipped if it not in inherited]):
         raise by_sqlstate("72000", f"the last changes of group {lost[0]} were lost with its nodes")
+    await _audit(call, after, upto)  # The bounds of the parts are keys of rows.
     parts, total_bytes = [], 0
     for group in range(1, survey.store.end + 1):
         if group in skipped:
@@ -79,6 +86,7 @@ async def read_page(call: Call) -> Response:
     if keys.start >= keys.end:
         raise UsageError('"part" ends before it begins')
     after, upto = await window(node, body)
+    await _audit(call, after, upto)
     page = await Changes(node.reactor).read(keys, after, upto, _PAGE_BYTES, for_text=False)
     headers = (("phantom-next", _encode(page.rest)),) if page.rest else ()
     return Response(200, page.versions, "application/octet-stream", headers)

@@ -8,16 +8,14 @@ import json
 import re
 from dataclasses import dataclass, replace
 from typing import Any
+from urllib.parse import parse_qs
 
-import cbor2
 import trio
 
-from phantomdb.base.errors import PhantomError, UsageError, by_sqlstate
-from phantomdb.catalog.descriptors import TABLE, Table
-from phantomdb.catalog.keys import FORMER_TABLES, ROWS_GROUP, TABLES
-from phantomdb.core import Node
+from phantomdb.base.errors import Conflict, PhantomError, UsageError, by_sqlstate
 from phantomdb.core.changes import Changes, KeyRange
 from phantomdb.serve.admin.calls import Call, Response, taken
+from phantomdb.serve.changes.followed import Followed, find_renamed, follow, resolve
 from phantomdb.serve.changes.timestamps import window
 
 #: The stored bytes of one part's page, and the text after which a response ends.
@@ -25,68 +23,6 @@ _PAGE_BYTES, _RESPONSE_BYTES = 256 << 10, 1 << 20
 #: The most parts that are read at once.
 _WIDTH_MAX = 16
 _TABLES_MAX = 256
-#: The position of the kind in every descriptor.
-_KIND = 5
-_RESOLVE = "SELECT $1::text::regclass::oid::int8"
-_DATABASE = "SELECT oid::int8 FROM pg_database WHERE datname = current_database()"
-
-
-@dataclass(frozen=True, slots=True)
-class _Followed:
-    """A table as of a window's end. `after` is `None` if all of its rows are sent."""
-
-    name: str
-    encoded: bytes
-    table: Table
-    after: int | None
-
-    def shown(self) -> dict[str, object]:
-        table = self.table
-        columns = [it for it in table.columns if not it.is_dropped]
-        return {
-            "name": self.name,
-            "oid": table.oid,
-            "columns": [[it.name, it.type_oid, it.typmod, it.not_null] for it in columns],
-            "key": [table.columns[number - 1].name for number in table.primary_key],
-            "reset": self.after is None,
-        }
-
-    def parts(self) -> list[KeyRange]:
-        table = self.table
-        sharding = table.sharding
-        first, count = (sharding.first_set, sharding.count) if sharding else (table.colocation, 1)
-        return [KeyRange.of_relation(first + 1 + at, table.storage_id) for at in range(count)]
-
-
-def _is_continued(old: Table, new: Table) -> bool:
-    """Whether every change of a row between two descriptors has left a version."""
-    has_filled_column = any(it.missing is not None for it in new.columns[len(old.columns) :])
-    storage = [(it.storage_id, it.sharding, it.primary_key) for it in (old, new)]
-    return storage[0] == storage[1] and not has_filled_column
-
-
-async def _descriptor(changes: Changes, oid: int, at: int) -> bytes | None:
-    return await changes.row_at(TABLES, oid, at) or await changes.row_at(FORMER_TABLES, oid, at)
-
-
-async def _follow(changes: Changes, name: str, oid: int, after: int | None, upto: int) -> _Followed:
-    encoded = await _descriptor(changes, oid, upto)
-    if encoded is None:
-        raise by_sqlstate("42P01", f'"{name}" is not a stored table at timestamp {upto}')
-    if cbor2.loads(encoded)[_KIND] != TABLE:
-        raise by_sqlstate("42809", f'"{name}" is not a table')
-    table = Table.decode(encoded)
-    old = None if after is None else await _descriptor(changes, oid, after)
-    is_continued = old == encoded or (old is not None and _is_continued(Table.decode(old), table))
-    return _Followed(name, encoded, table, after if is_continued else None)
-
-
-async def _resolve(node: Node, database: str, names: list[str]) -> list[int]:
-    """Return the OIDs of the database and of the tables."""
-    await node.barrier(ROWS_GROUP)
-    with await node.connect(database=database) as session:
-        results = await session.execute_many([(_DATABASE, ()), *((_RESOLVE, [it]) for it in names)])
-    return [result.rows[0][0] for result in results]
 
 
 @dataclass(slots=True)
@@ -95,7 +31,7 @@ class _Reading:
 
     changes: Changes
     database: int
-    tables: list[_Followed]
+    tables: list[Followed]
     upto: int
     parts: list[tuple[int, KeyRange]]
     done: int = 0
@@ -123,7 +59,7 @@ class _Reading:
         results: list[tuple[bytes, KeyRange | None]] = [(b"", None)] * len(parts)
         errors: list[PhantomError] = []
 
-        async def read(at: int, table: _Followed, keys: KeyRange) -> None:
+        async def read(at: int, table: Followed, keys: KeyRange) -> None:
             try:
                 page = await self.changes.read(
                     keys, table.after, self.upto, _PAGE_BYTES, for_text=True
@@ -172,12 +108,20 @@ async def read_changes(call: Call) -> Response:
     if position:
         oids = [int(oid) for oid in position[1].split(",")]
     else:
-        oids = await _resolve(node, taken(body, "database", ""), names)
+        oids = await resolve(node, taken(body, "database", ""), names)
     changes = Changes(node.reactor)
-    tables = [
-        await _follow(changes, name, oid, after, upto)
-        for name, oid in zip(names, oids[1:], strict=True)
-    ]
+    # It is in the query, which earlier releases ignore. They refuse unknown keys of the body.
+    by_number = parse_qs(call.request.query).get("columns") == ["numbered"]
+    tables = await follow(changes, names, oids, (after, upto), by_number=by_number)
+    if not position and (renamed := await find_renamed(changes, tables, node.hlc())):
+        message = f'table "{renamed.name}" had another name at timestamp {upto}'
+        if body.get("to") is None:
+            raise Conflict(message)
+        if after is not None:
+            raise by_sqlstate("42P01", message)
+    # A cursor carries OIDs, so the names in the request prove nothing.
+    read = {str(it.table.oid): it.qualified_name for it in tables}
+    await call.audit_read({"read": "feed", "database": oids[0], "tables": read})
     parts = [(at, keys) for at, table in enumerate(tables) for keys in table.parts()]
     reading = _Reading(changes, oids[0], tables, upto, parts)
     if position:
