@@ -32,7 +32,16 @@ class OverBudget(Exception):
 class Budget:
     """A deadline on `clock`, and a number of bytes."""
 
-    __slots__ = ("_clock", "_started_at", "charged_bytes", "limit_bytes", "limit_s")
+    __slots__ = (
+        "_clock",
+        "_is_abandoned",
+        "_started_at",
+        "_whole",
+        "charged_bytes",
+        "limit_bytes",
+        "limit_s",
+        "reply_bytes",
+    )
 
     def __init__(
         self,
@@ -44,7 +53,10 @@ class Budget:
         self._started_at = clock()
         self.limit_s = limit_s
         self.limit_bytes = limit_bytes
+        self._is_abandoned = False
+        self._whole: Budget | None = None
         self.charged_bytes = 0
+        self.reply_bytes = 0
 
     @property
     def deadline(self) -> float:
@@ -58,18 +70,44 @@ class Budget:
 
     def timeout_error(self) -> OverBudget:
         """Return the error for a deadline that has passed."""
+        if self._is_abandoned:
+            return OverBudget("the request was stopped, because its connection is closing")
         return OverBudget(f"the request took longer than {self.limit_s:g} s")
+
+    def memory_error(self) -> OverBudget:
+        """Return the error for a charge beyond the limit."""
+        message = f"the request needs more than {self.limit_bytes >> 20} MiB of memory"
+        return OverBudget(message, is_memory=True)
+
+    def abandon(self, grace_s: float) -> None:
+        """Move the deadline to at most `grace_s` from now, because the client has left."""
+        self.limit_s = min(self.limit_s, self._clock() + grace_s - self._started_at)
+        self._is_abandoned = True
 
     def charge(self, size_bytes: int) -> None:
         """Account for memory before it is allocated. A refused charge is not counted."""
         if self.charged_bytes + size_bytes > self.limit_bytes:
-            message = f"the request needs more than {self.limit_bytes >> 20} MiB of memory"
-            raise OverBudget(message, is_memory=True)
+            raise self.memory_error()
+        if self._whole is not None:
+            self._whole.charge(size_bytes)
         self.charged_bytes += size_bytes
+
+    def charge_reply(self, size_bytes: int) -> None:
+        """Account for a reply that is encoded after the charged memory has been freed."""
+        self.charge(max(0, self.reply_bytes + size_bytes - self.charged_bytes))
+        self.reply_bytes += size_bytes
 
     def release(self, size_bytes: int) -> None:
         """Return charged memory that is no longer used."""
+        if self._whole is not None:
+            self._whole.release(size_bytes)
         self.charged_bytes -= size_bytes
+
+    def part(self) -> "Budget":
+        """Return the budget of a part of the request, whose charges count here too."""
+        part = Budget(self._clock, self.limit_s, self.limit_bytes)
+        part._started_at, part._whole = self._started_at, self
+        return part
 
 
 _current: ContextVar[Budget | None] = ContextVar("budget", default=None)
@@ -84,6 +122,18 @@ def charge(size_bytes: int) -> None:
     """Charge the running request, if there is one."""
     if (budget := _current.get()) is not None:
         budget.charge(size_bytes)
+
+
+def set_time_limit(limit_s: float) -> None:
+    """Replace the time limit of the running request, which counts from its start."""
+    if (budget := _current.get()) is not None:
+        budget.limit_s = limit_s
+
+
+def check_time() -> None:
+    """Check the deadline of the running request, if there is one."""
+    if (budget := _current.get()) is not None:
+        budget.check_time()
 
 
 class Spending:

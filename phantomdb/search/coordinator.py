@@ -10,6 +10,8 @@ from http import HTTPStatus
 
 import trio
 
+from phantomdb.base.budget import OverBudget, Spending, charge, current
+from phantomdb.search import values
 from phantomdb.search.aggregations.base import Round, reduce_all
 from phantomdb.search.errors import SearchError
 from phantomdb.search.indexes.catalog import Index
@@ -25,6 +27,8 @@ from phantomdb.serve.search_metrics import SearchMetrics
 _HITS_AT_ONCE = 256
 #: How long the release of a pin may take. One that is missed expires by itself.
 CLOSE_S = 2.0
+#: About the memory of one shard's call and its task.
+_CALL_BYTES = 4 << 10
 
 
 class Outdated(Exception):
@@ -81,10 +85,15 @@ class Coordinator:
         if round_.is_inexact:
             again = Round(round_.shard_count, search.has_typed_keys, wants_all_terms=True)
             pin = pin and replace(pin, nodes=result.nodes)
+            # If it has too many terms, or is too late, the first result states its error bound.
+            budget = current()
+            part = budget and budget.part()
             try:
-                exact = await self._round(search, indexes, again, began, pin, now_ms)
-            except SearchError:
-                pass  # Too many terms, or too late: the first result states its error bound.
+                with Spending(part):
+                    exact = await self._round(search, indexes, again, began, pin, now_ms)
+            except (SearchError, OverBudget):
+                if part:
+                    part.release(part.charged_bytes)
             else:
                 result = exact if len(exact.nodes) >= len(result.nodes) else result
         took_s = trio.current_time() - began
@@ -106,11 +115,38 @@ class Coordinator:
         for index in indexes:
             compiler = Compiler(index.name, index.definition.fields, now_ms)
             request, absent[index.name] = _compile(search, compiler, round_)
+            charge(len(index.groups) * (len(values.dumps(request)) + _CALL_BYTES))
             calls += shard_calls(index, request, search.staleness_ms, pin)
             await round_.pacer.pause()
-        await self._executor.run(calls, began + search.timeout_s)
-        if pin and pin.nodes is None and any(it.error for it in calls):
-            await self.close_pin(pin.id, [it for it in calls if it.reply is not None])
+        try:
+            await self._executor.run(calls, began + search.timeout_s)
+            return await self._merge(search, indexes, calls, absent, round_, pin=pin)
+        except BaseException:
+            if pin and pin.nodes is None:
+                await self._close_unused_pin(pin.id, calls)
+            raise
+
+    async def _close_unused_pin(self, name: str, calls: Sequence[ShardCall]) -> None:
+        """Release a pin whose id no client will get, also where the answer is outstanding."""
+        asked = [
+            replace(call, node=node, error=None)
+            for call in calls
+            for node, failure in call.history.items()
+            if not failure
+        ]
+        with trio.CancelScope(shield=True), Spending(None):
+            await self.close_pin(name, asked)
+
+    async def _merge(
+        self,
+        search: Search,
+        indexes: Sequence[Index],
+        calls: Sequence[ShardCall],
+        absent: Mapping[str, list[int]],
+        round_: Round,
+        *,
+        pin: Pin | None,
+    ) -> Result:
         shards = self._check(calls, search, pin)
         round_.pacer = Pacer()
         replies = [(it.index, it.reply) for it in calls if it.reply is not None]
@@ -253,7 +289,7 @@ async def _show(
         if search.shows_seq_no:
             own |= {"_seq_no": hit.seq_no, "_primary_term": 1}
         if hit.source is not None:
-            own["_source"] = search.source.apply(hit.source)
+            own["_source"] = await search.source.apply(hit.source)
         if order.is_shown:
             own["sort"] = order.show(hit, fields[hit.index_name])
         shown.append(own)

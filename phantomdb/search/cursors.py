@@ -13,6 +13,7 @@ from typing import Self
 
 import trio
 
+from phantomdb.base.budget import Budget, OverBudget, Spending, charge
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Random
 from phantomdb.search import values
@@ -24,9 +25,10 @@ from phantomdb.search.coordinator import (
     context_missing,
     shard_calls,
 )
+from phantomdb.search.encoding import encode
 from phantomdb.search.errors import SearchError, illegal, translated
 from phantomdb.search.indexes.catalog import Catalog, Index
-from phantomdb.search.query.request import TIMEOUT_MAX_S, Search
+from phantomdb.search.query.request import MERGE_S, TIMEOUT_MAX_S, Search
 from phantomdb.search.shards.peers import Disconnected, Peers
 from phantomdb.search.values import Json
 
@@ -148,6 +150,7 @@ class Cursors:
         body = {"role": role, "id": scroll_id, "keep_alive": keep_alive}
         with trio.move_on_after(TIMEOUT_MAX_S), suppress(Disconnected):
             status, text = await self._peers.call(_owner(scroll_id), "scroll", body)
+            charge(len(text))
             return status, values.raw(text)
         raise context_missing(f"the node of scroll [{scroll_id}] does not answer")
 
@@ -171,18 +174,20 @@ class Cursors:
         try:
             if not own:
                 raise context_missing(f"scroll [{call['id']}] has ended")
-            body = await self._page(self._scrolls[own[0]], call["keep_alive"])
-            return 200, values.dumps({"_scroll_id": own[0], **body}).decode()
-        except (SearchError, PhantomError) as failure:
+            return 200, await self._page(self._scrolls[own[0]], call["keep_alive"])
+        except (SearchError, PhantomError, OverBudget) as failure:
             error = translated(failure)
             return error.status, values.dumps(error.body()).decode()
 
-    async def _page(self, scroll: _Scroll, keep_alive: object) -> Json:
+    async def _page(self, scroll: _Scroll, keep_alive: object) -> str:
+        """Return the next page's JSON. The position moves only if that succeeds."""
         async with scroll.lock:
             scroll.point = scroll.point.kept_for(keep_alive)
-            result = await self.search_in(scroll.role, scroll.search, scroll.point)
+            with Spending(Budget(trio.current_time, scroll.search.timeout_s + MERGE_S)):
+                result = await self.search_in(scroll.role, scroll.search, scroll.point)
+                text = (await encode({"_scroll_id": scroll.point.pin.id, **result.body})).decode()
             _advance(scroll, result)
-            return result.body
+            return text
 
 
 def _advance(scroll: _Scroll, page: Result) -> None:

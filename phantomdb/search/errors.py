@@ -3,6 +3,7 @@
 from http import HTTPStatus
 from typing import Any
 
+from phantomdb.base.budget import OverBudget
 from phantomdb.base.errors import PhantomError
 
 #: The status and type of each SQLSTATE. Others of class 22 are a 400, and the rest a 500.
@@ -53,8 +54,10 @@ class SearchError(Exception):
         return {"error": {"root_cause": causes, **self.cause()}, "status": self.status}
 
 
-def translated(error: SearchError | PhantomError) -> SearchError:
-    """Return the reply for an error of SQL or of the core."""
+def translated(error: SearchError | PhantomError | OverBudget) -> SearchError:
+    """Return the reply for an error of SQL or of the core, or for a spent budget."""
+    if isinstance(error, OverBudget):
+        return SearchError(*_BY_SQLSTATE["53200" if error.is_memory else "57014"], error.message)
     if isinstance(error, SearchError):
         return error
     is_bad_data = error.sqlstate.startswith(("22", "23"))

@@ -3,7 +3,7 @@
 import re
 import struct
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -48,6 +48,17 @@ def indented(encoded: bytes) -> bytes:
 def raw(text: bytes | str) -> object:
     """Wrap text that is JSON already, so that `dumps` copies it unchanged."""
     return msgspec.Raw(text)
+
+
+def raw_text(value: object) -> memoryview | None:
+    """Return the JSON in a value that `raw` has made; `None` for any other."""
+    return memoryview(value) if isinstance(value, msgspec.Raw) else None
+
+
+def split(text: memoryview) -> object:
+    """Parse only the outermost level of valid JSON. Its members or elements stay `raw`."""
+    outermost = dict[str, msgspec.Raw] | list[msgspec.Raw] | Scalar | None
+    return msgspec.json.decode(text, type=outermost)
 
 
 def shown(value: object) -> str:
@@ -168,13 +179,16 @@ def java_double(value: float) -> str:
 
 def is_match(pattern: str, name: str) -> bool:
     """Whether a name matches a pattern in which `*` stands for any text. Takes linear time."""
-    if "*" not in pattern:
-        return pattern == name
-    first, *middle, last = pattern.split("*")
+    return has_parts(name, pattern.split("*")) if "*" in pattern else pattern == name
+
+
+def has_parts(name: str, parts: Sequence[str]) -> bool:
+    """Whether a name matches a pattern that was split at its one or more stars."""
+    first, last = parts[0], parts[-1]
     at, end = len(first), len(name) - len(last)
     if at > end or not name.startswith(first) or not name.endswith(last):
         return False
-    for part in middle:
+    for part in parts[1:-1]:
         at = name.find(part, at, end)
         if at < 0:
             return False

@@ -8,8 +8,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, tzinfo
+from functools import cached_property
 from typing import Any, ClassVar
 
+from phantomdb.base.budget import charge
 from phantomdb.search import values
 from phantomdb.search.dates import DEFAULT_FORMAT, DateFormat, date_format
 from phantomdb.search.errors import SearchError, illegal
@@ -20,6 +22,9 @@ from phantomdb.search.query.sorting import check_has_column
 from phantomdb.search.values import Json
 
 BUCKETS_MAX = 65_535
+#: About the memory of one member of a result, and of an object without members.
+MEMBER_BYTES = 60
+OBJECT_BYTES = 200
 #: A state, with the name of the index whose shard has sent it.
 Part = tuple[str, Any]
 
@@ -37,12 +42,13 @@ class Round:
     buckets: int = 0
     pacer: Pacer = field(default_factory=Pacer)
 
-    def count_buckets(self, count: int) -> None:
-        """Count buckets before they are made; raises a 400 beyond the limit."""
+    def count_buckets(self, count: int, of: "Aggregation") -> None:
+        """Count buckets before they are made. Raises a 400 beyond the limit, or `OverBudget`."""
         self.buckets += count
         if self.buckets > BUCKETS_MAX:
             reason = f"Trying to create too many buckets. Must be at most [{BUCKETS_MAX}]."
             raise SearchError(400, "too_many_buckets_exception", reason, max_buckets=BUCKETS_MAX)
+        charge(count * of.bucket_bytes)
 
 
 class Aggregation(ABC):
@@ -75,6 +81,18 @@ class Aggregation(ABC):
     def type_name(self) -> str:
         """The prefix of its name under `typed_keys`."""
         return self.kind
+
+    def result_bytes(self) -> int:
+        """Estimate the memory of one result, without that of its buckets.
+
+        This includes the text of the request that it repeats, which is copied when it is encoded.
+        """
+        return OBJECT_BYTES + len(values.dumps([self.name, self.meta]))
+
+    @cached_property
+    def bucket_bytes(self) -> int:
+        """About the memory of one bucket, with the results of the children."""
+        return 2 * OBJECT_BYTES + sum(child.result_bytes() for child in self.children)
 
     def compile_children(self, compiler: Compiler, round_: Round) -> list[Json]:
         """Return the core's form of the children."""

@@ -105,15 +105,15 @@ class Intervals(Ordered):
         buckets = {
             k: it for k, it in merged.items() if it.count >= self._count_min and low <= k <= high
         }
-        round_.count_buckets(len(buckets))
+        round_.count_buckets(len(buckets), self)
         ends = [self.start_of(it) for it in self._ends("extended_bounds") if math.isfinite(it)]
         if self._count_min == 0 and (keys := [*buckets, *ends]):
             first, last = min(keys), max(keys)
             if (last - first) / self.length() > BUCKETS_MAX:
-                round_.count_buckets(BUCKETS_MAX + 1)
+                round_.count_buckets(BUCKETS_MAX + 1, self)
             for key in self.starts(first, last):
                 if key not in buckets:
-                    round_.count_buckets(1)
+                    round_.count_buckets(1, self)
                     buckets[key] = Bucket()
                 await round_.pacer.pause()
         return buckets

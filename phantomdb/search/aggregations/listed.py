@@ -6,6 +6,7 @@ from typing import Any
 
 from phantomdb.search import dates, values
 from phantomdb.search.aggregations.base import (
+    MEMBER_BYTES,
     Aggregation,
     Bucket,
     OfField,
@@ -19,12 +20,13 @@ from phantomdb.search.query.compiler import CLAUSES_MAX, Compiler
 from phantomdb.search.values import Json
 
 RANGES_MAX = 1_024
+_RANGE_BYTES = 5 * MEMBER_BYTES
 
 
 async def _by_position(
     of: Aggregation, parts: Sequence[Part], count: int, round_: Round
 ) -> list[Json]:
-    round_.count_buckets(count)
+    round_.count_buckets(count, of)
     merged = await merge_buckets(parts, round_)
     buckets = (merged.get(at) or Bucket() for at in range(count))
     return [
@@ -66,6 +68,14 @@ class Ranges(OfField):
         if self._dates and isinstance(given[name], str):
             return float(self._dates.evaluate(given[name], self.now_ms, self.zone))
         return float(values.number(given[name], name))
+
+    def result_bytes(self) -> int:
+        """Estimate the memory of one result, with the keys and ends of its ranges."""
+        return (
+            super().result_bytes()
+            + _RANGE_BYTES * len(self._given)
+            + len(values.dumps(self._given))
+        )
 
     def for_core(self, _round: Round) -> Json:
         """Return the core's type and options."""
@@ -117,6 +127,10 @@ class Filters(Aggregation):
             self._names.append(
                 values.text(body.get("other_bucket_key", "_other_"), "other_bucket_key")
             )
+
+    def result_bytes(self) -> int:
+        """Estimate the memory of one result, with the names of its buckets."""
+        return super().result_bytes() + len(values.dumps(self._names))
 
     def compile(self, compiler: Compiler, round_: Round) -> Json:
         """Return the core's form for one index."""

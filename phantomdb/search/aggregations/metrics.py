@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from phantomdb.search import values
-from phantomdb.search.aggregations.base import OfField, Part, Round
+from phantomdb.search.aggregations.base import MEMBER_BYTES, OfField, Part, Round
 from phantomdb.search.errors import illegal
 from phantomdb.search.values import Json
 
@@ -43,6 +43,17 @@ class Metric(OfField):
     options: tuple[str, ...] = ("field", "missing", "format")
     #: The members of its result that buckets can be ordered by.
     members: tuple[str, ...] = ("value",)
+
+    def result_bytes(self) -> int:
+        """Estimate the memory of one result."""
+        return super().result_bytes() + self.number_count() * self._number_bytes()
+
+    def number_count(self) -> int:
+        """Return how many numbers a result has."""
+        return len(self.members)
+
+    def _number_bytes(self) -> int:
+        return 2 * MEMBER_BYTES + len(self.dates.source) if self.dates else MEMBER_BYTES
 
     def with_dates(self, result: Json, names: Sequence[str]) -> Json:
         """Add the text of some members, if the values are dates."""
@@ -105,6 +116,10 @@ class ExtendedStats(Moments):
     def for_core(self, _round: Round) -> Json:
         """Return the core's type and options."""
         return {"type": "extended"}
+
+    def number_count(self) -> int:
+        """Return how many numbers a result has."""
+        return 18
 
     async def reduce(self, parts: Sequence[Part], _round: Round) -> Json:
         """Merge the states into its reply."""
@@ -176,6 +191,10 @@ class Percentiles(Metric):
     def for_core(self, _round: Round) -> Json:
         """Return the core's type and options."""
         return {"type": "values"}
+
+    def number_count(self) -> int:
+        """Return how many numbers a result has, counting each percent too."""
+        return 2 * len(self._percents)
 
     def state_of_constant(self, value: float, count: int, _children: list[Any]) -> Any:
         """Return the state of documents that all have one value."""

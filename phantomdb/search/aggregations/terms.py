@@ -143,6 +143,10 @@ class Terms(Ordered):
         is_plain = rest == [Criterion("_key", is_descending=False)]
         return is_plain and first == Criterion("_count", is_descending=True)
 
+    def result_bytes(self) -> int:
+        """Estimate the memory of one result. `missing` may be the key of a bucket."""
+        return super().result_bytes() + len(values.dumps(self.missing))
+
     def for_core(self, round_: Round) -> Json:
         """Return the core's type and options."""
         first = self.order[0]
@@ -172,7 +176,7 @@ class Terms(Ordered):
         chosen = await self.best(frequent, self._size, round_)
         is_exact = len(parts) == 1 or not cutoffs or self._is_proven(buckets, chosen, cutoffs)
         round_.is_inexact |= not is_exact
-        round_.count_buckets(len(chosen))
+        round_.count_buckets(len(chosen), self)
         shown = []
         for key in chosen:
             bucket = buckets.pop(key)

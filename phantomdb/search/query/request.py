@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Self
 
+from phantomdb.base.budget import REQUEST_S
 from phantomdb.search import values
 from phantomdb.search.aggregations.base import Aggregation
 from phantomdb.search.aggregations.reading import read_aggregations
@@ -14,8 +15,10 @@ from phantomdb.search.query.source import SourceFilter
 from phantomdb.search.values import INT_MAX, Json
 
 WINDOW_MAX = 10_000
-TIMEOUT_DEFAULT_S = 30.0
+TIMEOUT_DEFAULT_S = REQUEST_S
 TIMEOUT_MAX_S = 300.0
+#: The time after the timeout for building a reply from the shards that have answered.
+MERGE_S = 3.0
 #: The keys of a body that a URL's parameter can override.
 _SHARED = (
     *("from", "size", "timeout", "track_total_hits", "track_scores"),

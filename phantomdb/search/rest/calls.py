@@ -1,9 +1,13 @@
 """What a route gets, and how routes are declared and found."""
 
+import math
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import parse_qsl, unquote
 
+import trio
+
+from phantomdb.base.budget import set_time_limit
 from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.search import values
@@ -61,8 +65,19 @@ class Call:
     body: bytes
     #: When it arrived, on trio's clock.
     began: float
+    #: If set, a spent budget leaves the outcome unknown.
+    may_have_written: bool = False
     status: int = 200
     headers: list[tuple[str, str]] = field(default_factory=list)
+
+    def allow(self, seconds: float) -> None:
+        """Set the request's deadline to so many seconds from now."""
+        set_time_limit(round(trio.current_time() - self.began, 1) + seconds)
+
+    def begin_writing(self) -> None:
+        """Lift the deadline: stopping halfway helps nobody, and each statement has its own."""
+        self.may_have_written = True
+        self.allow(math.inf)
 
     def json(self, known: Sequence[str] | None = None) -> Json:
         """Return the body, an object with `known` keys. No body counts as an empty object."""

@@ -6,6 +6,7 @@ from importlib.metadata import version
 
 import trio
 
+from phantomdb.base.budget import REQUEST_S
 from phantomdb.catalog.keys import SYSTEM_GROUP
 from phantomdb.search import health, values
 from phantomdb.search.errors import SearchError, illegal
@@ -112,6 +113,7 @@ def _is_awaited_state(call: Call, body: Json) -> bool:
 
 async def _health(call: Call) -> Json:
     timeout_s = values.duration_ms(call.parameters.get("timeout", "30s"), "timeout") / 1_000
+    call.allow(min(timeout_s, TIMEOUT_MAX_S) + REQUEST_S)
     while not _is_awaited_state(call, body := await look(call, call.name)):
         if trio.current_time() >= call.began + min(timeout_s, TIMEOUT_MAX_S):
             call.status, body["timed_out"] = 408, True

@@ -7,6 +7,7 @@ from functools import partial
 
 import trio
 
+from phantomdb.base.budget import charge
 from phantomdb.base.errors import PhantomError
 from phantomdb.search import values
 from phantomdb.search.errors import SearchError, illegal, invalid, translated
@@ -29,6 +30,8 @@ _CONDITION = ("if_seq_no", "if_primary_term")
 _OF_ITEMS = frozenset(("_index", "_id", "retry_on_conflict", *_CONDITION))
 #: How many items are read or formatted between two pauses.
 _ITEMS_AT_ONCE = 128
+#: About the memory of an item and of its reply, without the document and the index's name.
+_ITEM_BYTES = 500
 
 
 def add_routes(router: Router) -> None:
@@ -100,6 +103,7 @@ async def _run(call: Call, writes: Sequence[Write]) -> None:
         if not await it.access.has(call.role, "UPDATE", index):
             await it.access.require(call.role, "INSERT", [index])
 
+    call.begin_writing()
     seq_no = 1_000 * it.now_ms() + int(1_000 * it.random.random())
     await Writer(it.catalog, it.lifecycle, it.sessions, call.role, authorize, seq_no).run(writes)
     done = sum(write.result in ("created", "updated", "deleted") for write in writes)
@@ -168,6 +172,7 @@ async def _bulk(call: Call) -> Json:
     for at, line in enumerate(rest):
         if line:
             writes.append(_read_item(call, len(writes) + 1, line, rest))
+            charge(_ITEM_BYTES + 3 * len(writes[-1].index))
         if at % _ITEMS_AT_ONCE == 0 or (writes and writes[-1].update):
             await pacer.pause()
         if len(writes) > BULK_ITEMS_MAX:
@@ -177,15 +182,15 @@ async def _bulk(call: Call) -> Json:
         raise invalid("no requests added")
     await _run(call, writes)
     shards = {name: _copies(call, name) for name in dict.fromkeys(it.index for it in writes)}
-    pieces = []
+    items = []
     for start in range(0, len(writes), _ITEMS_AT_ONCE):
-        items = [_item(it, shards[it.index]) for it in writes[start : start + _ITEMS_AT_ONCE]]
-        pieces.append(values.dumps(items)[1:-1])
+        some = writes[start : start + _ITEMS_AT_ONCE]
+        items += [values.raw(values.dumps(_item(it, shards[it.index]))) for it in some]
         await pacer.pause()
     return {
         "took": int(1_000 * (trio.current_time() - call.began)),
         "errors": any(it.error for it in writes),
-        "items": values.raw(b"[%s]" % b",".join(pieces)),
+        "items": items,
     }
 
 
@@ -198,13 +203,13 @@ def _item(write: Write, shards: Json) -> Json:
     return {write.action: own}
 
 
-def _found(index: str, name: str, document: Document | None, wanted: SourceFilter) -> Json:
+async def _found(index: str, name: str, document: Document | None, wanted: SourceFilter) -> Json:
     shown: Json = {"_index": index, "_id": name}
     if document is None:
         return shown | {"found": False}
     shown |= {"_version": document.version, "_seq_no": document.seq_no, "_primary_term": 1}
     shown["found"] = True
-    return shown | {"_source": wanted.apply(document.source)} if wanted.is_wanted else shown
+    return shown | {"_source": await wanted.apply(document.source)} if wanted.is_wanted else shown
 
 
 async def _rows(call: Call, name: str) -> Rows:
@@ -218,7 +223,7 @@ async def _get(call: Call) -> Json:
     name, wanted = _checked_id(call.name), SourceFilter.read({}, call.parameters)
     document = (await (await _rows(call, call.index)).get([name])).get(name)
     call.status = 200 if document else 404
-    return _found(call.index, name, document, wanted)
+    return await _found(call.index, name, document, wanted)
 
 
 async def _get_source(call: Call) -> object:
@@ -270,11 +275,12 @@ async def _mget(call: Call) -> Json:
     docs, size_bytes = [], 0
     for name, document_id, own in wanted:
         it = found.get((name, document_id))
+        charge(_ITEM_BYTES + 5 * len(name) + (len(it.source) if isinstance(it, Document) else 0))
         if isinstance(it, SearchError):
             docs.append({"_index": name, "_id": document_id, "error": it.body()["error"]})
         else:
             _check_size(size_bytes := size_bytes + (len(it.source) if it else 0))
-            docs.append(_found(name, document_id, it, own))
+            docs.append(await _found(name, document_id, it, own))
         await pacer.pause()
     return {"docs": docs}
 

@@ -37,6 +37,7 @@ async def _create(call: Call) -> Json:
     if body.get("aliases"):
         raise illegal("aliases are not supported")
     settings = read_settings(body.get("settings", {}))
+    call.begin_writing()
     await services.lifecycle.create(call.role, call.index, settings, body.get("mappings", {}))
     index = services.catalog.get(call.index)
     calls = shard_calls(index, {"size": 0})
@@ -48,6 +49,7 @@ async def _create(call: Call) -> Json:
 async def _delete(call: Call) -> Json:
     if "*" in call.index or "_all" in call.index.split(","):
         raise illegal("Wildcard expressions or all indices are not allowed")
+    call.begin_writing()
     await call.services.lifecycle.drop(call.role, await call.indexes())
     return _DONE
 
@@ -82,6 +84,7 @@ async def _get_settings(call: Call) -> Json:
 async def _put_mapping(call: Call) -> Json:
     if not (body := call.json()):
         raise invalid("mapping source is empty")
+    call.begin_writing()
     for index in await call.indexes():
         await call.services.lifecycle.change(
             call.role, index.name, lambda it: it.with_mappings(body)
@@ -97,6 +100,7 @@ async def _put_settings(call: Call) -> Json:
         for name in ("number_of_shards", "number_of_replicas"):
             if settings.get(name) not in (None, index.definition.settings.get(name)):
                 raise illegal(f"[index.{name}] of [{values.shown(index.name)}] cannot be changed")
+    call.begin_writing()
     for index in indexes:
         await call.services.lifecycle.change(
             call.role, index.name, lambda it: it.with_settings(settings)

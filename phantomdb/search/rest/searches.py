@@ -6,15 +6,23 @@ from functools import partial
 
 import trio
 
+from phantomdb.base.budget import (
+    REQUEST_S,
+    Budget,
+    OverBudget,
+    Spending,
+    current,
+)
 from phantomdb.base.errors import PhantomError
 from phantomdb.search import values
 from phantomdb.search.coordinator import Outdated, Pin, Result
 from phantomdb.search.cursors import PointInTime
+from phantomdb.search.encoding import encode
 from phantomdb.search.errors import SearchError, illegal, invalid, translated
 from phantomdb.search.indexes.catalog import Index
 from phantomdb.search.pacing import Pacer
 from phantomdb.search.query import request
-from phantomdb.search.query.request import Search
+from phantomdb.search.query.request import MERGE_S, TIMEOUT_MAX_S, Search
 from phantomdb.search.rest.calls import (
     OF_PATTERNS,
     PATTERNS_MAX,
@@ -28,6 +36,8 @@ from phantomdb.search.values import Json
 
 SEARCHES_MAX = 256
 _SEARCHES_AT_ONCE = 8
+#: The memory that `_msearch` keeps for the errors of its searches.
+_ERRORS_BYTES = 4 << 20
 #: How often a search is compiled again because a mapping has changed, and the first pause.
 _ATTEMPTS = 8
 _PAUSE_S = 0.005
@@ -108,6 +118,7 @@ async def _answer(call: Call, body: object) -> Json:
         call.parameters.get("search_type", "query_then_fetch"), "search_type", ["query_then_fetch"]
     )
     search = Search.read(body, call.parameters)
+    call.allow(search.timeout_s + MERGE_S)
     if "scroll" in call.parameters:
         return await _first_page(call, search)
     if search.pit is not None:
@@ -149,7 +160,28 @@ def _read_searches(call: Call) -> Iterator[tuple[Call, bytes]]:
         yield replace(call, index=index, parameters=parameters, headers=[]), body
 
 
+async def _answer_one_of_many(call: Call, body: bytes, whole: Budget) -> object:
+    """Return the encoded response to one search of `_msearch`, which fails alone."""
+    part = whole.part()
+    try:
+        with Spending(part):
+            part.check_time()
+            text = await encode(await _answer(call, parse(body)) | {"status": 200})
+            part.release(part.charged_bytes)
+            # The rest is left for encoding the whole reply.
+            if whole.reply_bytes + len(text) > whole.limit_bytes // 2 - _ERRORS_BYTES:
+                raise whole.memory_error()
+            whole.charge(len(text))
+            whole.reply_bytes += len(text)
+    except (SearchError, PhantomError, OverBudget) as error:
+        part.release(part.charged_bytes)
+        return translated(error).body()
+    return values.raw(text)
+
+
 async def _msearch(call: Call) -> Json:
+    budget = current() or Budget(trio.current_time)
+    call.allow(TIMEOUT_MAX_S)
     searches, pacer = [], Pacer()
     for search in _read_searches(call):
         searches.append(search)
@@ -159,16 +191,13 @@ async def _msearch(call: Call) -> Json:
 
     async def work() -> None:
         for at, (own, body) in pending:
-            try:
-                response = await _answer(own, parse(body)) | {"status": 200}
-            except (SearchError, PhantomError) as error:
-                response = translated(error).body()
-            responses[at] = response
+            responses[at] = await _answer_one_of_many(own, body, budget)
             await trio.lowlevel.checkpoint()
 
     async with trio.open_nursery() as nursery:
         for _ in range(min(_SEARCHES_AT_ONCE, len(searches))):
             nursery.start_soon(work)
+    call.allow(REQUEST_S)
     return {"took": int(1_000 * (trio.current_time() - call.began)), "responses": responses}
 
 
@@ -188,6 +217,7 @@ async def _scroll(call: Call) -> object:
     given = call.parameters | call.json(("scroll", "scroll_id"))
     scroll_id = call.name or values.text(values.required(given, "scroll_id", "scroll"), "scroll_id")
     keep_alive = values.text(given["scroll"], "scroll") if "scroll" in given else None
+    call.allow(TIMEOUT_MAX_S + REQUEST_S)  # A page has the timeout of the scroll's search.
     call.status, body = await call.services.cursors.next_page(call.role, scroll_id, keep_alive)
     return body
 

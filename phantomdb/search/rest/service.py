@@ -6,6 +6,7 @@ connection at a time.
 
 import io
 import logging
+import math
 import zlib
 from contextlib import AsyncExitStack
 from functools import partial
@@ -13,7 +14,8 @@ from http import HTTPStatus
 
 import trio
 
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.budget import REQUEST_S, Budget, OverBudget, Spending
+from phantomdb.base.errors import PhantomError, UnknownOutcome
 from phantomdb.base.world import Random
 from phantomdb.cluster.rebalancing.survey import Survey
 from phantomdb.core import Reactor
@@ -21,15 +23,16 @@ from phantomdb.core.events import HttpRequest
 from phantomdb.search import values
 from phantomdb.search.coordinator import Coordinator
 from phantomdb.search.cursors import Cursors
+from phantomdb.search.encoding import encode, indent
 from phantomdb.search.errors import SearchError, illegal, translated
 from phantomdb.search.indexes.catalog import Catalog
 from phantomdb.search.indexes.lifecycle import Lifecycle
 from phantomdb.search.indexes.sessions import Sessions
-from phantomdb.search.pacing import Pacer
+from phantomdb.search.pacing import Pacer, ungrouped_overruns
 from phantomdb.search.query.source import SourceFilter
 from phantomdb.search.rest import cat, cluster, documents, indices, searches
 from phantomdb.search.rest.access import Access
-from phantomdb.search.rest.calls import Call, Router, Services, read_parameters
+from phantomdb.search.rest.calls import Call, Route, Router, Services, read_parameters
 from phantomdb.search.shards.executor import QueryExecutor
 from phantomdb.search.shards.peers import Peers
 from phantomdb.search.shards.topology import Topology
@@ -99,7 +102,7 @@ class SearchService:
         headers = dict(request.headers)
         try:
             status, own, body = await self._answer(request, headers)
-        except (SearchError, PhantomError) as failure:
+        except (SearchError, PhantomError, OverBudget) as failure:
             status, own, body = _refusal(request, translated(failure))
         except Exception:
             logger.exception("%s %s failed", request.method, request.path)
@@ -119,27 +122,39 @@ class SearchService:
         self._reactor.respond(request.connection, status, own, body)
 
     async def _answer(self, request: HttpRequest, headers: dict[str, str]) -> _Reply:
-        began = trio.current_time()
+        began, budget = trio.current_time(), Budget(trio.current_time)
         role = await self._services.access.role_of(request, headers)
         route, index, name = self._router.find(request.method, request.path)
         parameters = read_parameters(request.query, route)
         call = Call(
             self._services, role, request.method, index, name, parameters, request.body, began
         )
+        try:
+            with ungrouped_overruns(), Spending(budget):
+                body = await self._run(route, call, headers)
+        except OverBudget as error:
+            if call.may_have_written:
+                raise UnknownOutcome(f"{error.message}; its writes may have happened") from error
+            raise
+        return call.status, call.headers, body
+
+    async def _run(self, route: Route, call: Call, headers: dict[str, str]) -> str | bytes:
         is_pretty = call.flag("pretty")
-        encoding = headers.get("content-encoding", "identity").lower() if call.body else "identity"
-        if encoding == "identity" and len(call.body) <= _LARGE_BYTES:
+        coding = headers.get("content-encoding", "identity").lower() if call.body else "identity"
+        if coding == "identity" and len(call.body) <= _LARGE_BYTES:
             result = await route.handler(call)
         else:
             async with AsyncExitStack() as stack:
-                await self._take_large(call, encoding, stack)
+                call.allow(math.inf)  # The wait for a slot is not the request's fault.
+                await self._take_large(call, coding, stack)
+                call.allow(REQUEST_S)
                 result = await route.handler(call)
         if isinstance(result, str):
-            return call.status, call.headers, result
-        text = values.dumps(result)
-        if paths := parameters.get("filter_path"):
-            text = values.dumps(_filter_of(paths).apply(text.decode()))
-        return call.status, call.headers, values.indented(text) if is_pretty else text
+            return result
+        if paths := call.parameters.get("filter_path"):
+            result = await _filter_of(paths).select(result)
+        text = await encode(result)
+        return await indent(text) if is_pretty else text
 
     async def _take_large(self, call: Call, encoding: str, stack: AsyncExitStack) -> None:
         """Decompress a body. Once it proves large, wait for a slot, which `stack` then holds."""

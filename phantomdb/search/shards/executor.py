@@ -5,7 +5,7 @@
   first answer wins. Early hedges have a budget, so that they cannot multiply an overload.
 - A node that loses to a hedge is asked last for a while.
 
-This module knows nothing of queries or hits.
+This module knows nothing of queries, and of replies only their size.
 """
 
 import math
@@ -16,8 +16,11 @@ from typing import Any, Protocol
 
 import trio
 
+from phantomdb.base.budget import charge
 from phantomdb.base.errors import PhantomError
+from phantomdb.search import values
 from phantomdb.search.errors import SearchError, translated
+from phantomdb.search.pacing import ungrouped_overruns
 from phantomdb.search.shards.peers import Disconnected
 from phantomdb.search.values import Json
 from phantomdb.serve.search_metrics import SearchMetrics
@@ -34,6 +37,9 @@ SHUNNED_S = 5.0
 #: For how long replicas that are not readable are asked again, as during a move or an election.
 RETRY_S = 2.0
 _RETRY_PAUSE_S = 0.05
+#: The memory of a hit without its source, and of parsed states for each byte of their JSON.
+_HIT_BYTES = 400
+_PARSED_FACTOR = 4
 _UNREADABLE, OUTDATED, _TIMED_OUT = "57P03", "42P01", "57014"
 
 
@@ -99,8 +105,8 @@ class QueryExecutor:
         self._shunned_until: dict[int, float] = {}
 
     async def run(self, calls: Sequence[ShardCall], deadline: float) -> None:
-        """Give each call its outcome by the deadline, on trio's clock."""
-        with trio.move_on_at(deadline):
+        """Give each call its outcome by the deadline, on trio's clock. Raises `OverBudget`."""
+        with ungrouped_overruns(), trio.move_on_at(deadline):
             if len(calls) == 1:
                 await self._run_one(calls[0], deadline)
             elif calls:
@@ -220,6 +226,7 @@ class QueryExecutor:
                 self._metrics.counts["node_failures"] += not call.error.is_callers_fault
         else:
             if call.reply is None:
+                charge(_size_bytes(reply))
                 call.node, call.reply, call.error = node, reply, None
             self._learn(trio.current_time() - began)
 
@@ -231,6 +238,12 @@ class QueryExecutor:
         if self._answers % (_SAMPLES // 4) == 0:
             usual_s = sorted(self._samples)[len(self._samples) * 95 // 100]
             self._hedge_s = max(2 * usual_s, HEDGE_MIN_S)
+
+
+def _size_bytes(reply: Json) -> int:
+    """Estimate the memory of a parsed reply."""
+    hits_bytes = sum(_HIT_BYTES + len(hit[-1] or "") for hit in reply.get("hits", ()))
+    return hits_bytes + _PARSED_FACTOR * len(values.dumps(reply.get("aggs")))
 
 
 def _shard_error(failure: PhantomError | SearchError) -> SearchError:

@@ -25,6 +25,35 @@ def test_the_deadline_counts_from_the_start():
     assert not caught.value.is_memory
 
 
+def test_leaving_only_shortens_the_deadline():
+    budget = Budget(lambda: 7.0, limit_s=30)
+    budget.abandon(2)
+    budget.abandon(9)
+    assert budget.deadline == 9
+    assert "closing" in budget.timeout_error().message
+
+
+def test_a_reply_reuses_the_memory_of_what_was_read():
+    budget = Budget(lambda: 0.0, limit_bytes=100)
+    budget.charge(80)
+    budget.charge_reply(50)
+    budget.charge_reply(40)
+    assert budget.charged_bytes == 90
+    with pytest.raises(OverBudget):
+        budget.charge_reply(11)
+
+
+def test_parts_share_the_memory_of_the_whole():
+    whole = Budget(lambda: 0.0, limit_bytes=100)
+    first, second = whole.part(), whole.part()
+    first.charge(60)
+    with pytest.raises(OverBudget):
+        second.charge(60)
+    first.release(60)
+    second.charge(60)
+    assert (whole.charged_bytes, first.charged_bytes, second.charged_bytes) == (60, 0, 60)
+
+
 def test_only_request_code_is_charged():
     budget = Budget(lambda: 0.0)
     charge(1)
