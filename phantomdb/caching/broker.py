@@ -4,18 +4,26 @@ A message goes to every node, which passes it to its own subscribers. The core d
 subscriber that falls too far behind.
 """
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from phantomdb.caching.limits import KEYS_MAX
-from phantomdb.caching.patterns import Matcher, matcher
+from phantomdb.caching.pacing import Slices
+from phantomdb.caching.patterns import Matcher, cost_of, matcher
 from phantomdb.caching.peers import Peers, Values, integers, strings
 from phantomdb.caching.replies import RESP2, RESP3, Push, ReplyError, encode
 
 #: Control messages share a stream with Raft, so a larger message travels in pieces.
 PIECE_BYTES = 256 << 10
 _PIECES_MAX = 16
+#: The channels that are matched against a pattern before other tasks run.
+_MATCHED_AT_ONCE = 16
+#: The comparisons that a peer's PUBSUB CHANNELS may cost, since its answer cannot be paced.
+_COMPARISONS_MAX = 50_000_000
+#: The core closes a subscriber that is this far behind, so it is sent no more of one message.
+_UNSENT_BYTES_MAX = 64 << 20
 
 
 class Subscriber(Protocol):
@@ -31,12 +39,14 @@ class Topics:
 
     subscribers: dict[bytes, dict[int, Subscriber]] = field(default_factory=dict)
     matchers: dict[bytes, Matcher] = field(default_factory=dict)
+    #: The result of `cost_of` for each pattern.
+    costs: dict[bytes, int] = field(default_factory=dict)
 
-    def add(self, name: bytes, subscriber: Subscriber, matches: Matcher | None) -> None:
-        """Subscribe; `matches` is given for a pattern."""
+    def add(self, name: bytes, subscriber: Subscriber, pattern: tuple[Matcher, int] | None) -> None:
+        """Subscribe. For a pattern, its matcher and its cost are given."""
         self.subscribers.setdefault(name, {})[subscriber.number] = subscriber
-        if matches is not None:
-            self.matchers[name] = matches
+        if pattern is not None:
+            self.matchers[name], self.costs[name] = pattern
 
     def remove(self, name: bytes, subscriber: Subscriber) -> None:
         """End a subscription that exists."""
@@ -44,6 +54,7 @@ class Topics:
         if not self.subscribers[name]:
             del self.subscribers[name]
             self.matchers.pop(name, None)
+            self.costs.pop(name, None)
 
 
 class Broker:
@@ -80,7 +91,12 @@ class Broker:
 
     async def active_channels(self, pattern: bytes) -> list[bytes]:
         """Return the channels that have subscribers on any node."""
-        answers = [self._own_channels([pattern]), *await self._peers.ask("channels", [pattern])]
+        matches, slices = (
+            matcher(pattern),
+            Slices(list(self.channels.subscribers), _MATCHED_AT_ONCE),
+        )
+        own = _fitting([name async for some in slices for name in some if matches(name)])
+        answers = [own, *await self._peers.ask("channels", [pattern])]
         return sorted({name for answer in answers for name in strings(answer)})
 
     async def pattern_count(self) -> int:
@@ -125,9 +141,14 @@ class Broker:
 
     def _deliver(self, channel: bytes, message: bytes) -> int:
         matching = self._matching(channel)
+        pushed: Counter[int] = Counter()
         for head, subscribers in matching:
+            due = list(subscribers.values())
+            if len(matching) * len(message) > _UNSENT_BYTES_MAX:
+                due = [it for it in due if pushed[it.number] * len(message) <= _UNSENT_BYTES_MAX]
+                pushed.update(subscribers.keys())
             for protocol in (RESP2, RESP3):
-                if numbers := [it.number for it in subscribers.values() if it.protocol == protocol]:
+                if numbers := [it.number for it in due if it.protocol == protocol]:
                     self._push(numbers, encode(Push([*head, channel, message]), protocol))
         return sum(len(subscribers) for _, subscribers in matching)
 
@@ -137,7 +158,13 @@ class Broker:
             matches = matcher(pattern)
         except ReplyError as error:
             raise ValueError(error) from error
-        return _fitting([name for name in self.channels.subscribers if matches(name)])
+        found, left, cost = [], _COMPARISONS_MAX, cost_of(pattern)
+        for name in self.channels.subscribers:
+            if (left := left - cost * len(name)) < 0:
+                break
+            if matches(name):
+                found.append(name)
+        return _fitting(found)
 
     def _own_counts(self, channels: list[bytes]) -> Values:
         return [len(self.channels.subscribers.get(channel, ())) for channel in channels]

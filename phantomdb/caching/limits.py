@@ -1,5 +1,7 @@
 """The limits of Redis commands. `docs/reference/limits.md` lists them."""
 
+from phantomdb.base.budget import OverBudget
+
 DATABASES = 16
 #: A key, and a key together with a field or member. Zero bytes count twice in a row's key of 8 KiB.
 KEY_BYTES_MAX = 4_000
@@ -20,13 +22,25 @@ WATCHED_MAX = 65_536
 SUBSCRIPTIONS_MAX = 65_536
 #: The distinct patterns on a node. Each is tried for each message.
 PATTERNS_MAX = 4_096
+#: The sum of `patterns.cost_of` over them, which bounds the time to match one message.
+PATTERNS_COST_MAX = 65_536
+#: How long a read may go on after its client has stopped sending. It may still be listening.
+LEFT_S = 2.0
+#: What a key or an element costs in memory beyond its bytes, for a request's budget.
+ELEMENT_BYTES = 48
+#: The elements that a loop handles before other tasks run: a few milliseconds of work.
+SLICE = 1_024
 
 SCRIPT_BYTES_MAX = 256 << 10
 SCRIPT_MEMORY_BYTES_MAX = 32 << 20
 SCRIPT_S_MAX = 5.0
-#: Lua cannot be preempted, so it may compute only this much between two calls of the server.
-SCRIPT_INSTRUCTIONS_MAX = 5_000_000
-#: The same bound in time, for instructions that are slow because they copy large strings.
-SCRIPT_STRETCH_S_MAX = 0.3
+#: The processor time between two calls of the server or of `cjson`. Then Lua's process is killed.
+SCRIPT_STRETCH_S_MAX = 1.0
+#: The address space of one such process, which may hold several scripts and copies of their values.
+SCRIPT_PROCESS_BYTES_MAX = 2 << 30
 #: The keys and values that cross between Lua and the server at once.
 SCRIPT_VALUES_MAX = 100_000
+
+
+class ScriptOverrun(OverBudget):
+    """A script has exceeded one of its own limits, so another attempt would too."""

@@ -1,4 +1,4 @@
-"""Splits long loops, because the node's one Python thread also schedules elections."""
+"""Splits long loops, so that other clients are served, and a request keeps to its deadline."""
 
 import math
 from collections.abc import Iterable
@@ -7,15 +7,19 @@ from typing import Generic, Self, TypeVar
 
 import trio
 
+from phantomdb.base.budget import check_time
+from phantomdb.caching.limits import SLICE
+
 _T = TypeVar("_T")
 
-#: The elements that a loop handles before other tasks run: a few milliseconds of work.
-SLICE = 1_024
-BUDGET_S = 0.005
+TURN_S = 0.005
 
 
 class Slices(Generic[_T]):
-    """An async iterator over lists of elements. Other tasks run between two lists."""
+    """An async iterator over lists of elements. Other tasks run between two lists.
+
+    Raises `OverBudget` there if the running request has passed its deadline.
+    """
 
     def __init__(self, elements: Iterable[_T], size: int = SLICE) -> None:
         self._elements = iter(elements)
@@ -31,11 +35,12 @@ class Slices(Generic[_T]):
             raise StopAsyncIteration
         if not self._is_first:
             await trio.lowlevel.checkpoint()
+            check_time()
         self._is_first = False
         return elements
 
 
-class Budget:
+class Turn:
     """Bounds the time that all connections together take before the node's other tasks run.
 
     trio runs every ready task before it looks at timers and events again, so short slices alone
@@ -47,8 +52,8 @@ class Budget:
         self._is_renewing = False
 
     def renew(self) -> None:
-        """Start a new budget. The other tasks must just have had their turn."""
-        self._ends_at = trio.current_time() + BUDGET_S
+        """Start a new turn. The other tasks must just have had theirs."""
+        self._ends_at = trio.current_time() + TURN_S
 
     async def wait(self) -> None:
         """Return once there is time for a command."""

@@ -14,22 +14,32 @@ _CLASS_ITEM = re.compile(rb"\\(.)|(.)-(.)|(.)", re.DOTALL)
 
 def matcher(pattern: bytes) -> Matcher:
     """Compile a pattern. Matching does not backtrack over stars, so it is never exponential."""
+    first, *others = _runs(pattern)
+    middle = b"".join(b"(?>.*?%b)" % b"".join(run) for run in others[:-1] if run)
+    last = rb".{%d,}\Z(?<=%b)" % (len(others[-1]), b"".join(others[-1])) if others else b""
+    return re.compile(b"".join(first) + middle + last, re.DOTALL).fullmatch
+
+
+def cost_of(pattern: bytes) -> int:
+    """Return the most comparisons for each byte of a name: the longest run between two stars."""
+    return max(map(len, _runs(pattern)[1:-1]), default=0)
+
+
+def _runs(pattern: bytes) -> list[list[bytes]]:
+    """Split a pattern at its stars, into regular expressions that each match one byte."""
     if len(pattern) > PATTERN_BYTES_MAX:
         raise ReplyError(f"ERR pattern is longer than {PATTERN_BYTES_MAX} bytes")
-    runs = [b""]
+    runs: list[list[bytes]] = [[]]
     for escaped, negation, items, plain in (it.groups() for it in _TOKEN.finditer(pattern)):
         if plain == b"*":
-            runs.append(b"")
+            runs.append([])
         elif plain == b"?":
-            runs[-1] += b"."
+            runs[-1].append(b".")
         elif items is not None:
-            runs[-1] += _class(items, is_negated=bool(negation))
+            runs[-1].append(_class(items, is_negated=bool(negation)))
         else:
-            runs[-1] += re.escape(escaped or plain)
-    first, *others = runs
-    middle = b"".join(b"(?>.*?%b)" % run for run in others[:-1] if run)
-    last = b".*" + others[-1] if others else b""
-    return re.compile(first + middle + last, re.DOTALL).fullmatch
+            runs[-1].append(re.escape(escaped or plain))
+    return runs
 
 
 def _class(items: bytes, *, is_negated: bool) -> bytes:
@@ -38,5 +48,5 @@ def _class(items: bytes, *, is_negated: bool) -> bytes:
         low, high = sorted((first, last)) if first else [escaped or plain] * 2
         ranges += b"\\x%02x-\\x%02x" % (low[0], high[0])
     if not ranges:
-        return b"." if is_negated else b"(?!)"
+        return b"." if is_negated else rb"[^\x00-\xff]"
     return b"[%b%b]" % (b"^" if is_negated else b"", ranges)

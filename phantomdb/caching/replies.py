@@ -9,11 +9,14 @@ from dataclasses import dataclass
 from itertools import chain
 from typing import TypeAlias
 
+from phantomdb.base.budget import OverBudget
 from phantomdb.base.errors import PhantomError
-from phantomdb.caching.pacing import SLICE
+from phantomdb.caching.limits import SLICE
 
 RESP2, RESP3 = 2, 3
 OK = "OK"
+#: A piece of an encoded reply ends with the element that takes it beyond this size.
+_PIECE_BYTES = 1 << 20
 
 
 class ReplyError(Exception):
@@ -103,6 +106,11 @@ def from_sql(error: PhantomError, command: str) -> ReplyError:
     return ReplyError(f"{_CODES.get(error.sqlstate, 'ERR')} {error.message}")
 
 
+def from_budget(error: OverBudget) -> ReplyError:
+    """Return the reply for a command that was stopped before it had any effect."""
+    return ReplyError(f"ERR {error.message}; nothing was changed")
+
+
 def shown(text: bytes, length_max: int = 128) -> str:
     """Return the start of a client's text, for an error message."""
     return text[:length_max].partition(b"\0")[0].decode(errors="replace")
@@ -121,16 +129,18 @@ def encode(reply: Reply, protocol: int) -> bytes:
 def pieces(reply: Reply, protocol: int) -> Iterator[bytes]:
     """Encode a reply in pieces, each of which takes a bounded time."""
     out: list[bytes] = []
+    size_bytes = 0
     stack: list[Iterator[Reply]] = [iter((reply,))]
     while stack:
         for element in stack[-1]:
-            if len(out) >= SLICE:
+            if len(out) >= SLICE or size_bytes > _PIECE_BYTES:
                 yield b"".join(out)
-                out.clear()
+                out, size_bytes = [], 0
             if type(element) is bytes:
+                size_bytes += len(element)
                 out.append(b"$%d\r\n%b\r\n" % (len(element), element))
                 continue
-            head, children = _split(element, is_resp3=protocol == RESP3)
+            head, children = split(element, is_resp3=protocol == RESP3)
             out.append(head)
             if children is not None:
                 stack.append(iter(children))
@@ -140,7 +150,7 @@ def pieces(reply: Reply, protocol: int) -> Iterator[bytes]:
     yield b"".join(out)
 
 
-def _split(reply: Reply, *, is_resp3: bool) -> tuple[bytes, Iterable[Reply] | None]:
+def split(reply: Reply, *, is_resp3: bool) -> tuple[bytes, Iterable[Reply] | None]:
     """Return a reply's first bytes, and the replies that follow them."""
     match reply:
         case int():

@@ -162,7 +162,7 @@ class CacheService:
             resp.reply(client.number, client.take_output(), client.mode())
 
     async def _refresh_roles(self) -> None:
-        """Apply revocations, and close the connections of roles that are gone."""
+        """Apply revocations, and close the connections that a role may no longer have."""
         await trio.sleep(ROLES_S)
         found: dict[tuple[int, str], KnownRole | None] = {}
         for client in list(self._server.clients.values()):
@@ -174,7 +174,7 @@ class CacheService:
                 found[key] = await self._server.logins.look_up(login)
             if known := found[key]:
                 login.known = known
-            elif client.login is login:
+            if client.login is login and (not known or client.has_lost_channels()):
                 client.kill()
 
     async def _repeat(self, what: str, step: Callable[[], Awaitable[None]]) -> None:

@@ -119,3 +119,13 @@ def memory_limit(cache: redis.Redis, size: int | str, policy: str) -> Iterator[N
         yield
     finally:
         cache.config_set("maxmemory", 0, "maxmemory-policy", "noeviction")
+
+
+@contextmanager
+def without_connect(db) -> Iterator[None]:
+    """Take CONNECT on the first database from PUBLIC for a while."""
+    db.execute("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")
+    try:
+        yield
+    finally:
+        db.execute("GRANT CONNECT ON DATABASE postgres TO PUBLIC")

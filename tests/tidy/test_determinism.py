@@ -34,6 +34,8 @@ BANNED_CALLS = {"open", "input", "hash", "id", "exec", "eval"}
 #: Files and folders that are outside of a node, or its world.
 ALLOWED = {
     "node/world.py": "makes the real world out of what is banned",
+    "caching/scripts/child.py": "is the program of a Lua process, not a node",
+    "caching/scripts/processes.py": "starts Lua's processes, which no simulation runs",
     "client": "stands outside of nodes and is none",
     "backup": "is a program outside of nodes",
     "feed": "is a library for programs outside of nodes",

@@ -1,20 +1,18 @@
 """Runs a connection's commands in order, after the checks that Redis makes before each."""
 
-from phantomdb.base.errors import PhantomError
 from phantomdb.caching.clients import connection, multi, pubsub, server
 from phantomdb.caching.clients.connection import NO_AUTH
-from phantomdb.caching.clients.jobs import job_of, run_blocking
-from phantomdb.caching.clients.logins import OPERATORS
+from phantomdb.caching.clients.jobs import job_of, run_blocking, run_some
+from phantomdb.caching.clients.logins import roles_for
 from phantomdb.caching.clients.state import Client, Server
 from phantomdb.caching.commands.execute import out_of_memory
 from phantomdb.caching.commands.table import Args, Command, wrong_arity
 from phantomdb.caching.limits import ARGUMENTS_MAX
 from phantomdb.caching.pacing import Slices
-from phantomdb.caching.replies import RESP2, Reply, ReplyError, from_sql, shown
+from phantomdb.caching.replies import RESP2, Reply, ReplyError, shown
 from phantomdb.caching.store.keyspace import Keyspace
 from phantomdb.caching.store.lanes import BATCH_MAX
 from phantomdb.caching.store.runner import Job
-from phantomdb.caching.store.tables import KEYS_ROLE, SCRIPTS_ROLE
 from phantomdb.caching.store.transaction import Access
 
 _TABLES = (connection.TABLE, multi.TABLE, pubsub.TABLE, server.TABLE, server.SCRIPT_TABLE)
@@ -27,8 +25,6 @@ _CONTAINERS = frozenset(
 _WHILE_SUBSCRIBED = frozenset(
     {"subscribe", "psubscribe", "unsubscribe", "punsubscribe", "ping", "quit", "reset"}
 )
-#: The roles that groups of commands require. For keys, SQL checks the grants on the tables.
-_GROUP_ROLES = {"pubsub": (KEYS_ROLE,), "scripting": (SCRIPTS_ROLE,)}
 _ECHOED_MAX = 128
 
 
@@ -61,7 +57,7 @@ async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:
     name = command.name.encode()
     on_keys = client.server.key_commands.get(name)
     if on_keys is not None and "blocking" not in on_keys.flags:
-        job = job_of(on_keys, words, client.database)
+        job = job_of(client, on_keys, words, client.database)
         is_alone = not _can_share(client, job)
         if is_alone:
             await _finish(client, jobs)
@@ -73,7 +69,9 @@ async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:
     if on_keys is not None:
         reply = await run_blocking(client, on_keys, words)
     else:
-        reply = await multi.run_command(client, COMMANDS[name], words)
+        reply = await multi.run_command(
+            client, COMMANDS[name], words, client.new_budget(writes=False)
+        )
     await _write(client, reply)
 
 
@@ -85,11 +83,13 @@ def _can_share(client: Client, job: Job) -> bool:
 
 
 async def _finish(client: Client, jobs: list[Job]) -> None:
-    if jobs:
-        await client.server.runner.run(client.role, jobs)
-        for job in jobs:
+    at_once = len(jobs)
+    while jobs:
+        # After a budget was spent, smaller groups keep the repeated work linear.
+        at_once = await run_some(client, jobs[:at_once])
+        for job in jobs[:at_once]:
             await _write(client, job.reply)
-        jobs.clear()
+        del jobs[:at_once]
 
 
 async def _write(client: Client, reply: Reply) -> None:
@@ -125,11 +125,8 @@ async def _admit(client: Client, command: Command[Keyspace] | Command[Client]) -
     if client.login is None:
         if NO_AUTH not in command.flags:
             raise ReplyError("NOAUTH Authentication required.")
-    elif roles := OPERATORS if server.ADMIN in command.flags else _GROUP_ROLES.get(command.group):
-        try:
-            await client.server.logins.require(client.login, command.name, *roles)
-        except PhantomError as error:
-            raise from_sql(error, command.name) from error
+    elif roles := roles_for(command.group, command.flags):
+        await client.require(command.name, *roles)
     if client.server.store.is_full and "denyoom" in command.flags:
         raise out_of_memory()
     if client.subscriptions and client.protocol == RESP2 and command.name not in _WHILE_SUBSCRIBED:

@@ -1,5 +1,6 @@
 """Turns a client's commands on keys into jobs, and repeats a blocking one until it succeeds."""
 
+from collections.abc import Sequence
 from functools import partial
 
 import trio
@@ -10,16 +11,20 @@ from phantomdb.caching.commands.execute import execute
 from phantomdb.caching.commands.prefetch import expected_fields
 from phantomdb.caching.commands.table import Args, Command
 from phantomdb.caching.replies import NULL_ARRAY, NullArray, Reply, ReplyError
+from phantomdb.caching.reply_sizes import charged
 from phantomdb.caching.store.keyspace import Databases, Keyspace
 from phantomdb.caching.store.runner import Job
+from phantomdb.caching.store.tables import KEYS_ROLE
 from phantomdb.caching.store.transaction import Access
 
 
-def job_of(command: Command[Keyspace], words: Args, number: int) -> Job:
+def job_of(client: Client, command: Command[Keyspace], words: Args, number: int) -> Job:
     """Return the job of one command on the database `number`."""
 
     async def run(databases: Databases) -> Reply:
-        return await execute(databases[number], command, words)
+        if command.group == "scripting":
+            databases.authorize_publish = partial(client.require, "publish", KEYS_ROLE)
+        return await charged(await execute(databases[number], command, words))
 
     reading = Access.SNAPSHOT if command.group == "scripting" else Access.READ
     keys = [(number, key) for key in command.keys(words)]
@@ -29,20 +34,26 @@ def job_of(command: Command[Keyspace], words: Args, number: int) -> Job:
 
 async def run_alone(client: Client, job: Job) -> Reply:
     """Run a job, and return its reply."""
-    await client.server.runner.run(client.role, [job])
+    await run_some(client, [job])
     return job.reply
+
+
+async def run_some(client: Client, jobs: Sequence[Job]) -> int:
+    """Run as many jobs as one budget allows, and return their number."""
+    budget = client.new_budget(writes=any(job.access is Access.WRITE for job in jobs))
+    return await client.server.runner.run(client.role, jobs, budget)
 
 
 async def run_blocking(client: Client, command: Command[Keyspace], words: Args) -> Reply:
     """Run a blocking pop. It ends without popping once the client has gone."""
     if client.has_ended:
         return NULL_ARRAY
-    pop = job_of(command, words, client.database)
+    pop = job_of(client, command, words, client.database)
     is_move = command.name in ("blmove", "brpoplpush")
     sources = pop.keys[:1] if is_move else pop.keys
     # Locking missing keys costs a round of consensus, so a read comes first.
     exists = client.server.key_commands[b"exists"]
-    look = job_of(exists, [b"exists", *(key for _, key in sources)], client.database)
+    look = job_of(client, exists, [b"exists", *(key for _, key in sources)], client.database)
     try:
         deadline = trio.current_time() + timeout_s(words[1 if command.counted_at else -1])
     except ReplyError:

@@ -7,16 +7,26 @@ import trio
 
 from phantomdb.caching.replies import ReplyError
 from phantomdb.caching.store.bindings import as_text
+from phantomdb.caching.store.tables import KEYS_ROLE, SCRIPTS_ROLE
 from phantomdb.core import Node
 from phantomdb.core.resp import RespOpened
 from phantomdb.core.security import KnownRole
-from phantomdb.serve.admin.login import Guesses, Power, newest_role
+from phantomdb.serve.admin.login import ConnectRights, Guesses, NotAllowed, Power, newest_role
 
 #: Members of either may change settings, and see and close the connections of other roles.
 OPERATORS = (Power.OPERATOR.role, Power.ADMIN.role)
+#: The flag of commands that require one of them.
+ADMIN = "admin"
+#: The roles that groups of commands require. For keys, SQL checks the grants on the tables.
+_GROUP_ROLES = {"pubsub": (KEYS_ROLE,), "scripting": (SCRIPTS_ROLE,)}
 #: Redis clients that have only a password log in as `default`.
 _DEFAULT_USER, _DEFAULT_ROLE = b"default", "postgres"
 _NAME_BYTES_MAX = 63
+
+
+def roles_for(group: str, flags: frozenset[str]) -> tuple[str, ...]:
+    """Return the roles of which a command requires one; none if every role may run it."""
+    return OPERATORS if ADMIN in flags else _GROUP_ROLES.get(group, ())
 
 
 @dataclass(slots=True, eq=False)
@@ -41,6 +51,7 @@ class Logins:
         self._node = node
         self._on_replaced = on_replaced
         self._guesses = Guesses()
+        self._connect = ConnectRights(node)
         self._oids: dict[str, int] = {}
 
     async def without_password(self, opened: RespOpened) -> Login | None:
@@ -50,7 +61,9 @@ class Logins:
         if opened.trust != "certified":
             return None
         known = await self._node.role(opened.said, opened.whence)
-        return self._login(opened.said, opened.whence, known) if known.oid else None
+        if not known.oid or not await self._may_connect(opened.said, known):
+            return None
+        return self._login(opened.said, opened.whence, known)
 
     async def by_password(self, opened: RespOpened, user: bytes, password: bytes) -> Login:
         """Check a password. Raises `ReplyError`, or `NoLeader`."""
@@ -66,12 +79,15 @@ class Logins:
         if not known.has_password(as_text(password) or "") or not known.oid:
             self._guesses.was_wrong(host, now)
             raise ReplyError("WRONGPASS invalid username-password pair or user is disabled.")
+        if not await self._may_connect(name, known):
+            raise ReplyError(f'NOPERM role "{name}" has no CONNECT privilege on the database')
         return self._login(name, opened.whence, known)
 
     async def look_up(self, login: Login) -> KnownRole | None:
         """Return a login's role as it is now, or `None` if it was dropped or may not log in."""
         known = await self._node.role(login.role, login.whence)
-        return known if login.known and known.oid == login.known.oid else None
+        is_same = login.known is not None and known.oid == login.known.oid
+        return known if is_same and await self._may_connect(login.role, known) else None
 
     async def require(self, login: Login, command: str, *roles: str) -> None:
         """Raise NOPERM unless a login is a member of one of `roles`, with the newest grants."""
@@ -84,6 +100,14 @@ class Logins:
                 f"NOPERM this user has no permissions to run the '{command}' command: "
                 f'role "{login.role}" is not a member of {roles[0]}'
             )
+
+    async def _may_connect(self, name: str, known: KnownRole) -> bool:
+        try:
+            if not known.is_superuser:
+                await self._connect.require(name)
+        except NotAllowed:
+            return False
+        return True
 
     def _login(self, name: str, whence: str, known: KnownRole) -> Login:
         if self._oids.get(name, known.oid) != known.oid:

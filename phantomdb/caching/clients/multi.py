@@ -8,8 +8,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import cast
 
+from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.base.errors import PhantomError
 from phantomdb.caching.clients.jobs import job_of, run_alone
+from phantomdb.caching.clients.logins import roles_for
 from phantomdb.caching.clients.pubsub import NO_MULTI
 from phantomdb.caching.clients.state import Client, Queue, Version
 from phantomdb.caching.commands.arguments import database
@@ -17,7 +19,8 @@ from phantomdb.caching.commands.rows import Row
 from phantomdb.caching.commands.table import ALL_KEYS, NO_KEY, Args, Command, Table
 from phantomdb.caching.limits import QUEUED_BYTES_MAX, QUEUED_MAX, WATCHED_MAX
 from phantomdb.caching.pacing import Slices
-from phantomdb.caching.replies import NULL_ARRAY, OK, Reply, ReplyError, from_sql
+from phantomdb.caching.replies import NULL_ARRAY, OK, Reply, ReplyError, from_budget, from_sql
+from phantomdb.caching.reply_sizes import charged
 from phantomdb.caching.store.keyspace import Databases, Keyspace
 from phantomdb.caching.store.runner import Job, Key
 from phantomdb.caching.store.transaction import Access
@@ -25,6 +28,16 @@ from phantomdb.caching.store.transaction import Access
 TABLE = Table[Client]("transaction", NO_KEY)
 #: The commands that run at once inside MULTI.
 NOT_QUEUED = frozenset({"multi", "exec", "discard", "watch", "quit", "reset"})
+#: How the names of the commands without keys start that only report, and so may be stopped.
+_REPORTS = (
+    "client|info",
+    "client|list",
+    "command",
+    "config|get",
+    "info",
+    "pubsub|",
+    "script|exists",
+)
 
 
 def enqueue(queue: Queue, command: Command[Keyspace] | Command[Client], words: Args) -> Reply:
@@ -41,10 +54,18 @@ def enqueue(queue: Queue, command: Command[Keyspace] | Command[Client], words: A
     return "QUEUED"
 
 
-async def run_command(client: Client, command: Command[Client], words: Args) -> Reply:
+async def run_command(
+    client: Client, command: Command[Client], words: Args, budget: Budget
+) -> Reply:
     """Run a command that touches no key, and return its reply, which may be an error."""
     try:
-        return await command.run(client, words[1:])
+        if not command.name.startswith(_REPORTS):
+            return await command.run(client, words[1:])
+        with Spending(budget):
+            budget.check_time()
+            return await charged(await command.run(client, words[1:]))
+    except OverBudget as error:
+        return from_budget(error)
     except ReplyError as error:
         return error
     except PhantomError as error:
@@ -111,17 +132,24 @@ async def _exec(client: Client, _args: Args) -> Reply:
     client.queue, client.watched = None, {}
     if queue.has_failed:
         raise ReplyError("EXECABORT Transaction discarded because of previous errors.")
+    # A right may have been revoked since its command was queued.
+    for command in {it.name: it for it, _ in queue.commands}.values():
+        if roles := roles_for(command.group, command.flags):
+            await client.require(command.name, *roles)
     jobs = await _jobs(client, queue)
-    outcome = await run_alone(client, _transaction(list(jobs.values()), watched))
+    transaction = _transaction(list(jobs.values()), watched)
+    outcome = await run_alone(client, transaction)
     if outcome != OK:
         return outcome
     replies: list[Reply] = []
     async for some in Slices(enumerate(queue.commands)):
         for at, (command, words) in some:
-            other = cast("Command[Client]", command)
-            replies.append(
-                jobs[at].reply if at in jobs else await run_command(client, other, words)
-            )
+            if at in jobs:
+                replies.append(jobs[at].reply)
+            else:
+                await client.server.budget.wait()
+                other = cast("Command[Client]", command)
+                replies.append(await run_command(client, other, words, transaction.budget))
     return replies
 
 
@@ -131,7 +159,7 @@ async def _jobs(client: Client, queue: Queue) -> dict[int, Job]:
     async for some in Slices(enumerate(queue.commands)):
         for at, (command, words) in some:
             if on_keys := client.server.key_commands.get(command.name.encode()):
-                jobs[at] = job_of(on_keys, words, number)
+                jobs[at] = job_of(client, on_keys, words, number)
             elif command.name == "select":
                 with suppress(ReplyError):
                     number = database(words[1])

@@ -3,9 +3,9 @@
 from phantomdb.caching.clients.state import Client
 from phantomdb.caching.commands.arguments import check_fields, check_values
 from phantomdb.caching.commands.table import NO_KEY, Args, Table
-from phantomdb.caching.limits import PATTERNS_MAX, SUBSCRIPTIONS_MAX
+from phantomdb.caching.limits import PATTERNS_COST_MAX, PATTERNS_MAX, SUBSCRIPTIONS_MAX
 from phantomdb.caching.pacing import Slices
-from phantomdb.caching.patterns import matcher
+from phantomdb.caching.patterns import cost_of, matcher
 from phantomdb.caching.replies import Push, Reply, ReplyError, Several, encode
 
 TABLE = Table[Client]("pubsub", NO_KEY)
@@ -31,7 +31,13 @@ async def _subscribe(client: Client, args: Args, *, command: bytes) -> Reply:
         raise ReplyError(f"ERR a connection may have {SUBSCRIPTIONS_MAX} subscriptions")
     if is_pattern and len(topics.subscribers.keys() | args) > PATTERNS_MAX:
         raise ReplyError(f"ERR a node may have {PATTERNS_MAX} patterns")
-    matchers = {it: matcher(it) async for [it] in Slices(args if is_pattern else (), 1)}
+    distinct = Slices(dict.fromkeys(args if is_pattern else ()), 1)
+    matchers = {it: (matcher(it), cost_of(it)) async for [it] in distinct}
+    costs = topics.costs | {name: cost for name, (_, cost) in matchers.items()}
+    if sum(costs.values()) > PATTERNS_COST_MAX:
+        raise ReplyError(
+            f"ERR the patterns of a node may search for {PATTERNS_COST_MAX} bytes between stars"
+        )
     async for names in Slices(args):
         confirmations = []
         for name in names:
@@ -75,9 +81,7 @@ async def _channels(client: Client, args: Args) -> Reply:
         raise ReplyError(
             "ERR unknown subcommand or wrong number of arguments for 'channels'. Try PUBSUB HELP."
         )
-    pattern = args[1] if args[1:] else b"*"
-    matcher(pattern)
-    return await client.server.broker.active_channels(pattern)
+    return await client.server.broker.active_channels(args[1] if args[1:] else b"*")
 
 
 @TABLE.add("pubsub|numpat", 2)

@@ -8,6 +8,7 @@ from importlib.metadata import version
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.caching.clients.logins import ADMIN
 from phantomdb.caching.clients.state import REDIS_VERSION, Client, Server
 from phantomdb.caching.commands.arguments import integer, syntax_error
 from phantomdb.caching.commands.table import NO_KEY, Args, Command, Table
@@ -21,8 +22,6 @@ from phantomdb.caching.store.keyspace import Keyspace
 
 TABLE = Table[Client]("server", NO_KEY)
 SCRIPT_TABLE = Table[Client]("scripting", NO_KEY)
-#: The command is for members of `OPERATORS`.
-ADMIN = "admin"
 
 #: Settings that tools ask for, with the values that describe PhantomDB. They cannot be changed.
 _FIXED = {

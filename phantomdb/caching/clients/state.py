@@ -5,16 +5,20 @@ from typing import TypeAlias
 
 import trio
 
+from phantomdb.base.budget import Budget
+from phantomdb.base.errors import PhantomError
 from phantomdb.caching.broker import Broker
 from phantomdb.caching.clients.logins import Login, Logins
 from phantomdb.caching.commands.table import Args, Command
+from phantomdb.caching.limits import LEFT_S
 from phantomdb.caching.maintenance import Maintenance
-from phantomdb.caching.pacing import Budget
-from phantomdb.caching.replies import RESP2, Reply, pieces
+from phantomdb.caching.pacing import Turn
+from phantomdb.caching.replies import RESP2, Reply, from_sql, pieces
 from phantomdb.caching.scripts.library import Library
 from phantomdb.caching.store.keyspace import Keyspace, Store
 from phantomdb.caching.store.runner import Key, Runner
 from phantomdb.caching.store.sessions import Pool
+from phantomdb.caching.store.tables import KEYS_ROLE
 from phantomdb.caching.waiters import Waiter, Waiters
 from phantomdb.core import Node
 from phantomdb.core.resp import Mode, RespOpened
@@ -46,7 +50,7 @@ class Server:
     #: By lower-case name.
     key_commands: dict[bytes, Command[Keyspace]]
     client_commands: "dict[bytes, Command[Client]]"
-    budget: Budget = field(default_factory=Budget)
+    budget: Turn = field(default_factory=Turn)
     clients: "dict[int, Client]" = field(default_factory=dict)
     #: The totals at the last CONFIG RESETSTAT, which INFO subtracts. Metrics never reset.
     baseline: dict[str, int] = field(default_factory=dict)
@@ -87,6 +91,8 @@ class Client:
         self.has_ended = False
         #: Whether the server closes the connection, so that no further command runs.
         self.is_closing = False
+        #: The budget of the last command, unless that writes.
+        self._reading: Budget | None = None
         self._out: list[bytes] = []
         self._out_bytes = 0
 
@@ -107,13 +113,35 @@ class Client:
         role = self.login.role if self.login else None
         return Mode(role, self.database, self.protocol, shortcut=is_plain and role is not None)
 
+    async def require(self, command: str, *roles: str) -> None:
+        """Raise NOPERM unless the client, which has logged in, is a member of one of `roles`."""
+        assert self.login is not None, "only AUTH and its relatives run before a login"
+        try:
+            await self.server.logins.require(self.login, command, *roles)
+        except PhantomError as error:
+            raise from_sql(error, command) from error
+
+    def has_lost_channels(self) -> bool:
+        """Whether it has subscriptions that its role no longer allows."""
+        return bool(self.subscriptions and self.login and not self.login.is_member(KEYS_ROLE))
+
+    def new_budget(self, *, writes: bool) -> Budget:
+        """Return the budget of the next command. As in Redis, a write outlives its client."""
+        budget = Budget(trio.current_time)
+        self._reading = None if writes else budget
+        if self.has_ended and not writes:
+            budget.abandon(LEFT_S if self.number in self.server.clients else 0)
+        return budget
+
     async def write(self, reply: Reply) -> None:
-        """Buffer a reply. Only whole replies are sent, since messages may come between two."""
+        """Buffer a reply. A subscriber is sent only whole ones, since messages come between."""
         if self.muted:
             self.muted -= 1
             return
         for at, piece in enumerate(pieces(reply, self.protocol)):
             if at:
+                if self._out_bytes > _BUFFER_BYTES_MAX and not self.subscriptions:
+                    self.flush()
                 await trio.lowlevel.checkpoint()
             self._out.append(piece)
             self._out_bytes += len(piece)
@@ -132,8 +160,10 @@ class Client:
             self.server.node.resp.send(self.number, data)
 
     def end(self) -> None:
-        """End a blocking command, now and in future."""
+        """End blocking commands and long reads, now and in future."""
         self.has_ended = True
+        if self._reading is not None:
+            self._reading.abandon(LEFT_S)
         if self.waiter is not None:
             self.waiter.woken.set()
 

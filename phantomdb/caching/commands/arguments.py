@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 
-from phantomdb.caching.limits import DATABASES, KEY_BYTES_MAX, VALUE_BYTES_MAX
-from phantomdb.caching.pacing import SLICE
+from phantomdb.caching.limits import DATABASES, KEY_BYTES_MAX, SLICE, VALUE_BYTES_MAX
 from phantomdb.caching.patterns import Matcher, matcher
 from phantomdb.caching.replies import ReplyError
 

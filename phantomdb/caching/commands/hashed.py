@@ -13,8 +13,8 @@ from phantomdb.caching.commands.arguments import (
     syntax_error,
 )
 from phantomdb.caching.commands.arguments import cursor as parse_cursor
-from phantomdb.caching.limits import ELEMENTS_MAX, READ_BYTES_MAX
-from phantomdb.caching.pacing import SLICE, Slices
+from phantomdb.caching.limits import ELEMENTS_MAX, READ_BYTES_MAX, SLICE
+from phantomdb.caching.pacing import Slices
 from phantomdb.caching.replies import ReplyError
 from phantomdb.caching.store.entry import END, Item, Items
 from phantomdb.caching.store.keyspace import Keyspace

@@ -2,6 +2,7 @@
 
 from typing import cast
 
+from phantomdb.base.budget import charge
 from phantomdb.caching.commands.arguments import (
     CURSOR_BYTES,
     INT_MAX,
@@ -23,8 +24,8 @@ from phantomdb.caching.commands.table import (
     Args,
     Table,
 )
-from phantomdb.caching.limits import KEYS_MAX
-from phantomdb.caching.pacing import SLICE, Slices
+from phantomdb.caching.limits import KEYS_MAX, SLICE
+from phantomdb.caching.pacing import Slices
 from phantomdb.caching.patterns import matcher
 from phantomdb.caching.replies import OK, Reply, ReplyError, shown
 from phantomdb.caching.store.keyspace import Keyspace
@@ -129,6 +130,7 @@ async def _persist(db: Keyspace, args: Args) -> Reply:
 async def _copy_entry(db: Keyspace, key: bytes, to_db: Keyspace, to_key: bytes) -> None:
     source = db[key]
     if source.kind is Kind.STRING:
+        charge(len(source.value))
         to_db[to_key].reset(Kind.STRING, source.value)
     else:
         await to_db.replace(to_key, source.kind).copy_from(db.items(key, source.kind))
@@ -249,7 +251,9 @@ async def _keys(db: Keyspace, args: Args) -> Reply:
     keys: Args = []
     while True:
         rows = await _listed(db, start, SLICE)
-        keys += await _visible(db, rows, options)
+        found = await _visible(db, rows, options)
+        charge(sum(map(len, found)))
+        keys += found
         if len(keys) > KEYS_MAX:
             raise ReplyError(f"ERR more than {KEYS_MAX} keys match; use SCAN")
         if len(rows) < SLICE:

@@ -9,6 +9,7 @@ import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TypeAlias, cast
 
+from phantomdb.base.budget import charge
 from phantomdb.base.errors import PhantomError
 from phantomdb.caching.commands.arguments import check_values, integer
 from phantomdb.caching.commands.strings import parse_options
@@ -142,7 +143,9 @@ class Row:
 
     async def _query(self, text: str, *values: str | None) -> _Texts:
         result = await self._transaction.query(text, self._key, *values)
-        return cast("_Texts", result.rows[0]) if result.rows else []
+        row = cast("_Texts", result.rows[0]) if result.rows else []
+        charge(sum(len(it) for it in row if isinstance(it, str)))
+        return row
 
     async def _if_valid_key(self, run: Callable[[str], Awaitable[_Texts]], text: str) -> _Texts:
         """Run a statement by key. No row has a key that its column cannot hold."""

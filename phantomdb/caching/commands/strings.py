@@ -1,5 +1,6 @@
 """Commands on strings."""
 
+from phantomdb.base.budget import charge
 from phantomdb.caching.commands.arguments import (
     INT_MAX,
     INT_MIN,
@@ -53,12 +54,14 @@ def _store(db: Keyspace, key: bytes, value: bytes, expires: int | None = None) -
     if expires is not None and expires <= db.now_ms:
         db[key].reset()
     else:
+        charge(max(0, len(value) - len(db[key].value)))
         db[key].reset(Kind.STRING, value, expires)
 
 
 def _update(db: Keyspace, key: bytes, value: bytes) -> None:
     """Change a value, and keep everything else about its key."""
     entry = db[key]
+    charge(max(0, len(value) - len(entry.value)))
     entry.kind, entry.value, entry.is_changed = Kind.STRING, value, True
 
 

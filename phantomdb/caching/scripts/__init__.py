@@ -1,1 +1,6 @@
-"""Lua scripts. A script runs as a coroutine within one transaction, and yields to call commands."""
+"""Lua scripts. A script runs in a child process, and its commands in one transaction of the node.
+
+in the node    evaluation, library, processes
+in the child   child, interpreter, values, sandbox.lua
+between them   messages
+"""

@@ -10,21 +10,22 @@ from functools import partial
 
 import trio
 
+from phantomdb.base.budget import charge, check_time
 from phantomdb.caching.broker import Broker
 from phantomdb.caching.commands.arguments import check_fields, check_values, database, integer
 from phantomdb.caching.commands.execute import COMMANDS, execute, out_of_memory
 from phantomdb.caching.commands.table import NO_KEY, READ, WRITE, Args, Table
-from phantomdb.caching.replies import OK, RESP2, RESP3, Reply, ReplyError, shown
-from phantomdb.caching.scripts.interpreter import Interpreter, Value
-from phantomdb.caching.scripts.library import Library, sha1_of
-from phantomdb.caching.scripts.values import (
-    ScriptError,
-    decode_json,
-    encode_json,
-    to_lua,
-    to_reply,
-    word,
+from phantomdb.caching.limits import (
+    ELEMENT_BYTES,
+    SCRIPT_MEMORY_BYTES_MAX,
+    SCRIPT_S_MAX,
+    ScriptOverrun,
 )
+from phantomdb.caching.replies import OK, Reply, ReplyError
+from phantomdb.caching.reply_sizes import size_of
+from phantomdb.caching.scripts.library import Library
+from phantomdb.caching.scripts.messages import Call, Done, Log, Resume, Start
+from phantomdb.caching.scripts.processes import LuaProcess
 from phantomdb.caching.store.keyspace import Keyspace
 
 logger = logging.getLogger(__name__)
@@ -73,11 +74,9 @@ class Evaluator:
         else:
             body, sha1 = args[0], await self._library.add(args[0])
         db.store.counts.scripts += 1
-        with self._library.interpreter() as interpreter:
-            interpreter.start(body, rest[:count], rest[count:])
-            return await _Run(self, db, may_write=not command.endswith("_ro")).run(
-                interpreter, sha1
-            )
+        with self._library.processes.lend() as (process, number):
+            start = Start(number, process.running, body, sha1, rest[:count], rest[count:])
+            return await _Run(self, db, may_write=not command.endswith("_ro")).run(process, start)
 
 
 class _Run:
@@ -88,65 +87,35 @@ class _Run:
         self._db = db
         self._may_write = may_write
         self._has_written = False
-        self._protocol = RESP2
 
-    async def run(self, interpreter: Interpreter, sha1: str) -> Reply:
+    async def run(self, process: LuaProcess, start: Start) -> Reply:
         paused_at = trio.current_time()
-        state, first, second = interpreter.resume()
-        while state == b"suspended":
-            assert isinstance(second, dict), "the sandbox yields a table of arguments"
-            count = second[b"n"]
-            assert isinstance(count, int), "the sandbox counts the arguments"
-            is_ok, result = await self._answer(first, [second.get(at + 1) for at in range(count)])
-            if trio.current_time() > paused_at + _SLICE_S:
+        response = await process.ask(start)
+        # The clock starts after the first step, which may have waited for the process to start.
+        deadline = trio.current_time() + SCRIPT_S_MAX
+        while not isinstance(response, Done):
+            reply = await self._answer(response)
+            if (now := trio.current_time()) > deadline:
+                raise ScriptOverrun(f"script exceeded {SCRIPT_S_MAX:g} seconds")
+            if now > paused_at + _SLICE_S:
                 await trio.lowlevel.checkpoint()
+                check_time()
                 paused_at = trio.current_time()
-            state, first, second = interpreter.resume(result, is_ok=is_ok)
-        if state == b"dead":
-            return to_reply(first)
-        match first:
-            case {b"err": bytes() as text}:
-                pass
-            case bytes() | int() | float() if not isinstance(first, bool):
-                text = b"ERR " + word(first)
-            case _:
-                text = b"ERR unknown error"
-        return ReplyError(
-            b"%b script: %b, on @user_script:%b." % (text, sha1.encode(), word(second))
-        )
+            response = await process.ask(Resume(start.number, reply))
+        return response.reply
 
-    async def _answer(self, request: Value, arguments: list[Value]) -> tuple[bool, Value]:
-        """Return whether a request succeeded, and its result or its error."""
+    async def _answer(self, request: Call | Log) -> Reply:
+        if isinstance(request, Log):
+            level = logging.INFO if request.level >= _WARNING else logging.DEBUG
+            logger.log(level, "script: %r", request.text)
+            return None
         try:
-            if request in (b"call", b"pcall"):
-                reply = await self._call([word(argument) for argument in arguments])
-            else:
-                return True, self._compute(request, arguments)
+            reply = await self._call(request.words)
         except ReplyError as error:
-            reply = error
-        except ScriptError as error:
-            return False, str(error).encode(errors="replace")
-        is_ok = request == b"pcall" or not isinstance(reply, ReplyError)
-        return is_ok, to_lua(reply, self._protocol)
-
-    def _compute(self, request: Value, arguments: list[Value]) -> Value:
-        match request, arguments:
-            case b"encode", [value]:
-                return encode_json(value)
-            case b"decode", [bytes() | int() | float() as text]:
-                return decode_json(word(text))
-            case b"sha1hex", [text]:
-                return sha1_of(word(text)).encode()
-            case b"setresp", [int() as protocol] if protocol in (RESP2, RESP3):
-                self._protocol = protocol
-            case b"log", [int() as level, _, *_]:
-                message = shown(b" ".join(map(word, arguments[1:9])), 1_024)
-                logger.log(
-                    logging.INFO if level >= _WARNING else logging.DEBUG, "script: %r", message
-                )
-            case _:
-                raise ScriptError("wrong number or type of arguments")
-        return None
+            return error
+        if await size_of(reply) > SCRIPT_MEMORY_BYTES_MAX:
+            raise ScriptOverrun(f"script exceeded {SCRIPT_MEMORY_BYTES_MAX >> 20} MiB of memory")
+        return reply
 
     async def _call(self, words: Args) -> Reply:
         if not words:
@@ -160,6 +129,8 @@ class _Run:
             least, most = _KEYLESS[name]
             if not least <= len(words) <= most:
                 raise wrong_count
+            if name == b"publish":
+                await self._db.databases.authorize_publish()
             return self._call_keyless(name, words[1:])
         if command is None or b"|" in name:
             raise ReplyError("ERR Unknown Redis command called from script")
@@ -184,6 +155,7 @@ class _Run:
             case b"publish":
                 check_fields(args[0], [])
                 check_values(args)
+                charge(sum(map(len, args)) + ELEMENT_BYTES)
                 broker = self._evaluator.broker
                 self._db.transaction.on_commit.append(
                     partial(broker.publish_without_waiting, *args)

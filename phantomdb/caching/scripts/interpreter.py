@@ -1,4 +1,4 @@
-"""A Lua 5.1 interpreter with limits. Only this module imports lupa.
+"""A Lua 5.1 interpreter with limits on memory. Only this module imports lupa.
 
 Only strings, numbers, booleans and tables cross between the languages. They are copied, within a
 budget, and without running a metamethod.
@@ -10,16 +10,12 @@ from functools import cache
 from importlib.resources import files
 from typing import Any, NoReturn, TypeAlias
 
-import trio
 from lupa import lua51
 
-from phantomdb.base.errors import LimitExceeded
 from phantomdb.caching.limits import (
-    SCRIPT_INSTRUCTIONS_MAX,
     SCRIPT_MEMORY_BYTES_MAX,
-    SCRIPT_S_MAX,
-    SCRIPT_STRETCH_S_MAX,
     SCRIPT_VALUES_MAX,
+    ScriptOverrun,
 )
 from phantomdb.caching.replies import ReplyError
 
@@ -36,7 +32,6 @@ Key: TypeAlias = bytes | float
 #: Lua's tables are read as dicts. Lists are written as tables that count from 1.
 Value: TypeAlias = "bytes | float | bool | Opaque | dict[Key, Value] | list[Value] | None"
 
-_STEP_INSTRUCTIONS = 100
 _DEPTH_MAX = 100
 _COMPILED_MAX = 256
 #: Beyond the limit, for the stack of a call into Lua, where a failed allocation would abort.
@@ -53,13 +48,8 @@ def _deny(*_: object) -> NoReturn:
     raise AttributeError("scripts cannot access Python objects")
 
 
-def exceeded(message: str) -> LimitExceeded:
-    """Return the error for a script beyond a limit. Its transaction is rolled back."""
-    return LimitExceeded(f"{message}; its writes were rolled back")
-
-
 class Interpreter:
-    """Runs one script at a time. After `LimitExceeded` it must not be used again."""
+    """Runs one script at a time. After `ScriptOverrun` it must not be used again."""
 
     def __init__(self) -> None:
         self._lua: Any = lua51.LuaRuntime(
@@ -69,16 +59,11 @@ class Interpreter:
             attribute_filter=_deny,
             max_memory=0,
         )
-        patterns = self._lua.execute(_source("patterns.lua"))
-        self._sandbox = self._lua.execute(
-            _source("sandbox.lua"), self._spend, _STEP_INSTRUCTIONS, patterns
-        )
+        self._sandbox = self._lua.execute(_source("sandbox.lua"))
         self._step: Callable[[], tuple[bytes, object, object]] = self._sandbox[b"step"]
         self._used_kib: Callable[[int], float] = self._sandbox[b"used"]
         self._compiled: dict[bytes, object] = {}
-        self._deadline = self._stretch_deadline = 0.0
-        self._is_late = False
-        self._instructions = self._values_left = self._bytes_left = 0
+        self._values_left = self._bytes_left = 0
 
     def compile(self, body: bytes) -> object:
         """Return a script's function. Raises `ReplyError` for a syntax error."""
@@ -95,50 +80,32 @@ class Interpreter:
         """Prepare a script for its first `resume`."""
         table = self._lua.table_from
         self._sandbox[b"start"](self.compile(body), table(keys), table(arguments))
-        self._deadline = trio.current_time() + SCRIPT_S_MAX
 
     def resume(self, result: Value = None, *, is_ok: bool = True) -> tuple[bytes, Value, Value]:
         """Answer the script's request, and run it until the next.
 
         Returns `suspended` with a request and its arguments, `dead` with the script's result, or
-        `failed` with its error and line. Raises `LimitExceeded`.
+        `failed` with its error and line. Raises `ScriptOverrun`.
         """
         self._renew_budget()
-        if trio.current_time() > self._deadline:
-            raise exceeded(f"script exceeded {SCRIPT_S_MAX:g} seconds")
         self._sandbox[b"is_ok"], self._sandbox[b"result"] = is_ok, self._to_lua(result, 0)
         # Lua 5.1 does not collect when an allocation fails, so garbage must not fill the limit.
         if self._is_above(SCRIPT_MEMORY_BYTES_MAX // 2) and self._is_above(SCRIPT_MEMORY_BYTES_MAX):
-            raise exceeded(_OUT_OF_MEMORY)
-        self._instructions, self._is_late = 0, False
-        self._stretch_deadline = trio.current_time() + SCRIPT_STRETCH_S_MAX / 2
+            raise ScriptOverrun(_OUT_OF_MEMORY)
         self._lua.set_max_memory(SCRIPT_MEMORY_BYTES_MAX + _HEADROOM_BYTES, total=True)
         try:
             state, first, second = self._step()
         except lua51.LuaError as error:
-            raise exceeded(_OUT_OF_MEMORY) from error
+            raise ScriptOverrun(_OUT_OF_MEMORY) from error
         finally:
             self._lua.set_max_memory(0)
         if state == b"exceeded":
-            if isinstance(first, bytes) and b"memory" not in first:
-                raise exceeded(first.decode())
-            raise exceeded(_OUT_OF_MEMORY)
+            raise ScriptOverrun(_OUT_OF_MEMORY)
         self._renew_budget()
         return state, self._from_lua(first, 0), self._from_lua(second, 0)
 
     def _is_above(self, size_bytes: int) -> bool:
         return self._used_kib(size_bytes >> 10) > size_bytes >> 10
-
-    def _spend(self) -> bytes | None:
-        self._instructions += _STEP_INSTRUCTIONS
-        if self._instructions > SCRIPT_INSTRUCTIONS_MAX:
-            return b"script exceeded %d instructions between two commands" % SCRIPT_INSTRUCTIONS_MAX
-        if (now := trio.current_time()) > self._stretch_deadline:
-            if self._is_late:
-                return b"script exceeded %g seconds between two commands" % SCRIPT_STRETCH_S_MAX
-            # The time has two halves, so that one stall of the process ends no script.
-            self._is_late, self._stretch_deadline = True, now + SCRIPT_STRETCH_S_MAX / 2
-        return None
 
     def _renew_budget(self) -> None:
         self._values_left, self._bytes_left = SCRIPT_VALUES_MAX, SCRIPT_MEMORY_BYTES_MAX
@@ -147,9 +114,9 @@ class Interpreter:
         self._values_left -= 1
         self._bytes_left -= len(value) if isinstance(value, bytes) else 0
         if self._bytes_left < 0:
-            raise exceeded(_OUT_OF_MEMORY)
+            raise ScriptOverrun(_OUT_OF_MEMORY)
         if self._values_left < 0 or depth > _DEPTH_MAX:
-            raise exceeded(
+            raise ScriptOverrun(
                 f"script passed more than {SCRIPT_VALUES_MAX} values, or {_DEPTH_MAX} nested tables"
             )
 

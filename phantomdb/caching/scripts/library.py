@@ -1,53 +1,30 @@
 """The scripts that were loaded. They are rows of `kv.scripts`, so EVALSHA works on every node."""
 
-import hashlib
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 from phantomdb.caching.limits import SCRIPT_BYTES_MAX
 from phantomdb.caching.peers import Peers
 from phantomdb.caching.replies import ReplyError
-from phantomdb.caching.scripts.interpreter import Interpreter
+from phantomdb.caching.scripts.messages import Compile, Done, sha1_of
+from phantomdb.caching.scripts.processes import LuaProcesses
 from phantomdb.caching.store.sessions import Pool, byte_rows
 from phantomdb.caching.store.tables import Tables
 
-#: The scripts that a node keeps in memory, and the idle interpreters.
+#: The scripts that a node keeps in memory.
 _CACHED_MAX = 256
-_IDLE_MAX = 4
 _IS_SHA1 = re.compile(rb"[0-9a-fA-F]{40}").fullmatch
 
 
-def sha1_of(body: bytes) -> str:
-    """Return a script's name."""
-    return hashlib.sha1(body, usedforsecurity=False).hexdigest()
-
-
 class Library:
-    """Scripts by name, and the interpreters that run them."""
+    """Scripts by name, and the processes that run them."""
 
     def __init__(self, pool: Pool, tables: Tables, peers: Peers) -> None:
         self._pool = pool
         self._tables = tables
         self._peers = peers
         self._cached: dict[str, bytes] = {}
-        self._idle: list[Interpreter] = []
+        self.processes = LuaProcesses()
         peers.handlers["scripts flushed"] = lambda _peer, _values: self._cached.clear()
-
-    @contextmanager
-    def interpreter(self) -> Iterator[Interpreter]:
-        """Lend an interpreter. It is discarded after any error but a `ReplyError`."""
-        interpreter = self._idle.pop() if self._idle else Interpreter()
-        is_intact = False
-        try:
-            yield interpreter
-            is_intact = True
-        except ReplyError:
-            is_intact = True
-            raise
-        finally:
-            if is_intact and len(self._idle) < _IDLE_MAX:
-                self._idle.append(interpreter)
 
     async def add(self, body: bytes) -> str:
         """Check and store a script, and return its name."""
@@ -55,8 +32,10 @@ class Library:
             raise ReplyError(f"ERR script is longer than {SCRIPT_BYTES_MAX} bytes")
         sha1 = sha1_of(body)
         if sha1 not in self._cached:
-            with self.interpreter() as interpreter:
-                interpreter.compile(body)
+            with self.processes.lend() as (process, _):
+                checked = await process.ask(Compile(body))
+            if isinstance(checked, Done) and isinstance(checked.reply, ReplyError):
+                raise checked.reply
             await self._tables.ensure_shared()
             text = "INSERT INTO kv.scripts VALUES ($1, $2) ON CONFLICT (sha1) DO NOTHING"
             await self._pool.query(text, sha1, body)

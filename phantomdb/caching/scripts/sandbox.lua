@@ -3,27 +3,15 @@
 -- A script sees only what `environment` lists: no loader, file, process, debug library or Python
 -- object. It runs as a coroutine, and yields whatever it needs from the server.
 --
--- `spend` is called every STEP instructions, and returns a message once a limit is exceeded.
-local spend, STEP, bound_patterns = ...
+-- Time is not limited here: the process is killed instead, which also ends loops in C.
 
 local create, resume, yield, status = coroutine.create, coroutine.resume, coroutine.yield, coroutine.status
-local sethook, getinfo = debug.sethook, debug.getinfo
+local getinfo = debug.getinfo
 local type, select, error, unpack, pairs = type, select, error, unpack, pairs
 
 local null = newproxy()
-local exceeded -- The message of the limit that ended the script. No pcall can catch it.
+local exceeded -- The error of a failed allocation. No pcall can catch it.
 local thread, script
-
-local function hook()
-  exceeded = exceeded or spend()
-  if exceeded then error(exceeded, 0) end
-end
-
-local function spawn(body)
-  local new = create(body)
-  sethook(new, hook, "", STEP)
-  return new
-end
 
 -- Lua 5.1 cannot yield through pcall, so this one runs its function in a coroutine.
 local function relay(inner, is_ok, ...)
@@ -42,8 +30,7 @@ local function relay(inner, is_ok, ...)
 end
 
 local function protected(body, ...)
-  hook() -- A new coroutine restarts the count of instructions.
-  local inner = spawn(function(...) return body(...) end)
+  local inner = create(function(...) return body(...) end)
   return relay(inner, resume(inner, ...))
 end
 
@@ -68,15 +55,15 @@ local function reply_with(field, prepare)
   end
 end
 
--- Loops in C never reach the hook, so these functions must not loop for long there.
-local raw_rep, raw_sort = string.rep, table.sort
-function string.rep(text, count) return raw_rep(text, text == "" and 0 or count) end
-local function less(left, right) return left < right end
-function table.sort(list, is_before)
-  is_before = is_before or less
-  return raw_sort(list, function(left, right) return is_before(left, right) end)
+-- Lua 5.1 accepts a negative position, and shifts every element from there on, present or not.
+local raw_insert, tonumber = table.insert, tonumber
+function table.insert(list, position, ...)
+  local at = select("#", ...) == 1 and tonumber(position)
+  if at and not (at >= 0 and at < 2 ^ 31) then
+    error("bad argument #2 to 'insert' (position out of bounds)", 2)
+  end
+  raw_insert(list, position, ...)
 end
-bound_patterns(string)
 string.dump, string.gfind = nil, nil
 getmetatable("").__metatable = false
 
@@ -151,7 +138,7 @@ function sandbox.compile(text)
 end
 
 function sandbox.start(body, keys, arguments)
-  thread, script, exceeded = spawn(setfenv(body, environment(keys, arguments))), body, nil
+  thread, script, exceeded = create(setfenv(body, environment(keys, arguments))), body, nil
 end
 
 -- Continues the script with the answer in `sandbox`. Returns its state and two values.

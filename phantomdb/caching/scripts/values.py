@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from itertools import count, takewhile
 
 from phantomdb.caching.commands.arguments import INT_MAX, INT_MIN
-from phantomdb.caching.limits import SCRIPT_VALUES_MAX
+from phantomdb.caching.limits import SCRIPT_VALUES_MAX, ScriptOverrun
 from phantomdb.caching.replies import (
     RESP3,
     Members,
@@ -16,7 +16,7 @@ from phantomdb.caching.replies import (
     ReplyError,
     double_text,
 )
-from phantomdb.caching.scripts.interpreter import NULL, Key, Opaque, Value, exceeded
+from phantomdb.caching.scripts.interpreter import NULL, Key, Opaque, Value
 
 #: cjson fills the gaps of an array up to this length, or up to twice its number of elements.
 _SPARSE_LENGTH = 10
@@ -33,7 +33,7 @@ def elements(table: Mapping[Key, Value]) -> list[Value]:
 
 def _check_length(length: int) -> None:
     if length > SCRIPT_VALUES_MAX:
-        raise exceeded(f"script received more than {SCRIPT_VALUES_MAX} values")
+        raise ScriptOverrun(f"script received more than {SCRIPT_VALUES_MAX} values")
 
 
 def to_lua(reply: Reply, protocol: int) -> Value:

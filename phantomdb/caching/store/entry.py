@@ -12,8 +12,9 @@ from typing import cast
 
 import cbor2
 
-from phantomdb.caching.limits import ELEMENTS_MAX, READ_BYTES_MAX
-from phantomdb.caching.pacing import SLICE, Slices
+from phantomdb.base.budget import charge
+from phantomdb.caching.limits import ELEMENT_BYTES, ELEMENTS_MAX, READ_BYTES_MAX, SLICE
+from phantomdb.caching.pacing import Slices
 from phantomdb.caching.replies import ReplyError
 from phantomdb.caching.store.sessions import byte_rows, integer_rows
 from phantomdb.caching.store.tables import ROW_BYTES, Kind, in_chunks, values_list
@@ -105,6 +106,8 @@ class Items:
         self._scanned: tuple[object, list[Item]] | None = None
         #: The bytes that were put since the last flush.
         self.written_bytes = 0
+        #: The stored bytes that no request has been charged for. A second read replaces the first.
+        self._uncharged_bytes = entry.items_bytes + ELEMENT_BYTES * entry.count
 
     def __len__(self) -> int:
         return self.entry.count
@@ -127,15 +130,19 @@ class Items:
             select = f"SELECT field, value FROM {self.table}"
             async for some in Slices(missing, self._page_size()):
                 for result in await self._read(self._by_field(select, some)):
-                    known.update(cast("list[Item]", result.rows))
+                    rows = cast("list[Item]", result.rows)
+                    self._charge_read(rows)
+                    known.update(rows)
                 self._sought.update(some)
         return [known.get(field) for field in fields]
 
     def put(self, field: bytes, value: bytes) -> bool:
         """Set a field, which must have been read or be new. Return whether it is new."""
         old, entry = self._known.get(field), self.entry
+        growth_bytes = len(value) + (len(field) if old is None else -len(old))
+        charge(growth_bytes + ELEMENT_BYTES if old is None else max(0, growth_bytes))
         entry.count += old is None
-        entry.items_bytes += len(value) + (len(field) if old is None else -len(old))
+        entry.items_bytes += growth_bytes
         self.written_bytes += len(field) + len(value)
         self._known[field] = value
         self._mark(field)
@@ -201,7 +208,7 @@ class Items:
             [result] = await self._read([(text, parameters)])
             page = [(field, value) for field, value in byte_rows(result)]
             items += page
-            size_bytes += sum(len(field) + len(value) for field, value in page)
+            size_bytes += self._charge_read(page)
             _check_size(len(items), size_bytes)
             if self._transaction.writes:
                 self._known.update(page)
@@ -227,8 +234,10 @@ class Items:
         entry.count, entry.head = original.count, original.head
         entry.items_bytes = self.written_bytes = original.items_bytes
         if source.is_inline:
+            charge(original.items_bytes + ELEMENT_BYTES * original.count)
             self._known = dict(await source.all())
             return
+        self._uncharged_bytes = original.items_bytes + ELEMENT_BYTES * original.count
         entry.generation = self._generation = self._fresh
         await self._transaction.write(
             f"INSERT INTO {self.table} SELECT $3::bytea, $4::int8, field, value "
@@ -258,6 +267,14 @@ class Items:
                     (entry.id, self._generation, *values),
                     sum(map(len, values)),
                 )
+
+    def _charge_read(self, items: list[Item]) -> int:
+        """Charge the running request for items that were read, and return their bytes."""
+        size_bytes = sum(len(field) + len(value) for field, value in items)
+        due_bytes = min(size_bytes + ELEMENT_BYTES * len(items), self._uncharged_bytes)
+        charge(due_bytes)
+        self._uncharged_bytes -= due_bytes
+        return size_bytes
 
     def _mark(self, field: bytes) -> None:
         self.entry.is_changed = True

@@ -4,12 +4,13 @@ A writer locks its keys by upsert, in the order of their IDs, because `FOR UPDAT
 missing row. Commands then change entries in memory, and the changes are written with the COMMIT.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from typing import TypeAlias, cast
 
+from phantomdb.base.budget import charge
 from phantomdb.base.world import Random
-from phantomdb.caching.limits import KEY_BYTES_MAX
+from phantomdb.caching.limits import ELEMENT_BYTES, KEY_BYTES_MAX
 from phantomdb.caching.pacing import Slices
 from phantomdb.caching.replies import ReplyError
 from phantomdb.caching.store.bindings import Bindings
@@ -26,6 +27,8 @@ _Row: TypeAlias = tuple[
 
 #: The keys of one round trip.
 _READ_AT_ONCE_MAX = 512
+#: The wake-ups and messages after a commit, before other tasks run.
+_EFFECTS_AT_ONCE = 128
 _STORED = ("kind", "value", "expires", "version", "generation", "count", "bytes", "head")
 _READ = f"id, {', '.join(_STORED)}, phantom.clock()"
 _OVERWRITE = ", ".join(f"{column} = excluded.{column}" for column in _STORED)
@@ -79,6 +82,9 @@ class Store:
 class Databases:
     """All keyspaces of one transaction."""
 
+    #: Raises NOPERM unless the client of the running script may publish.
+    authorize_publish: Callable[[], Awaitable[None]]
+
     def __init__(self, store: Store, transaction: Transaction) -> None:
         self.store = store
         self.transaction = transaction
@@ -102,8 +108,9 @@ class Databases:
             await transaction.commit()
         else:
             await transaction.roll_back()
-        for effect in transaction.on_commit:
-            effect()
+        async for effects in Slices(transaction.on_commit, _EFFECTS_AT_ONCE):
+            for effect in effects:
+                effect()
 
 
 class Keyspace:
@@ -145,6 +152,7 @@ class Keyspace:
             for result in await transaction.run(self._loading(some)):
                 for row in cast("list[_Row]", result.rows):
                     self._fill(entries[row[0]], row)
+            charge(sum(len(it.id) + len(it.value) + ELEMENT_BYTES for it in entries.values()))
             for entry in entries.values():
                 if self.number == 0 and (bindings.followed or entry.follows is not None):
                     await bindings.validate(entry)

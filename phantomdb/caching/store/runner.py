@@ -4,19 +4,22 @@ Round trips and commits cost more than commands, so jobs share transactions. Tho
 the lane of its shard. If that batch meets a held lock or a bad statement, each of its jobs falls
 back to the lane of its own first key, where jobs on several keys start.
 
+A job beyond its budget fails alone: its transaction rolls back, and the other jobs run again.
+
 An unknown outcome is never repeated: INCR would count twice.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 
 import trio
 
-from phantomdb.base.errors import PhantomError, UnknownOutcome
-from phantomdb.caching.limits import KEY_BYTES_MAX
+from phantomdb.base.budget import Budget, OverBudget, Spending
+from phantomdb.base.errors import LimitExceeded, PhantomError, UnknownOutcome
+from phantomdb.caching.limits import KEY_BYTES_MAX, ScriptOverrun
 from phantomdb.caching.pacing import Slices
-from phantomdb.caching.replies import Reply, ReplyError, from_sql
+from phantomdb.caching.replies import Reply, ReplyError, from_budget, from_sql
 from phantomdb.caching.store.entry import Entry
 from phantomdb.caching.store.keyspace import Databases, Store
 from phantomdb.caching.store.lanes import Lanes
@@ -51,6 +54,14 @@ class Job:
     #: Predicts the fields that `run` reads of its first key, given the earlier jobs on that key.
     expects: Callable[[Entry, int], list[bytes]] | None = None
     reply: Reply = None
+    #: Set by `Runner.run`. The jobs of one call share it, since their replies are held together.
+    budget: Budget = field(init=False)
+    #: The limit that the job has exceeded. It is not attempted again, and has had no effect.
+    overrun: OverBudget | None = None
+
+
+class _JobStopped(Exception):
+    """A job has exceeded a limit, so its transaction must roll back."""
 
 
 class Runner:
@@ -63,8 +74,26 @@ class Runner:
         self._pools: dict[tuple[str, int], Pool] = {}
         self._lanes = Lanes[Job]()
 
-    async def run(self, role: str, jobs: Sequence[Job]) -> None:
-        """Run jobs in order, and set their replies. Only shutdown may cancel this."""
+    async def run(self, role: str, jobs: Sequence[Job], budget: Budget | None = None) -> int:
+        """Run jobs in order, and set their replies. Only shutdown may cancel this.
+
+        Returns how many have run, which is at least one. The others found the budget spent, or
+        follow a job that has exceeded a limit. The caller runs them again.
+        """
+        budget = budget or Budget(trio.current_time)
+        for job in jobs:
+            job.budget, job.overrun = budget, None
+        await self._run_in_lanes(role, jobs)
+        for at, job in enumerate(jobs):
+            if isinstance(job.overrun, ScriptOverrun):
+                job.reply = ReplyError(f"ERR {job.overrun.message}; its writes were rolled back")
+                return at + 1
+            if job.overrun is not None:
+                job.reply = from_budget(job.overrun)
+                return max(at, 1)
+        return len(jobs)
+
+    async def _run_in_lanes(self, role: str, jobs: Sequence[Job]) -> None:
         access = next((it.access for it in jobs if it.access is Access.WRITE), jobs[0].access)
         keys = jobs[0].keys
         if len(jobs) == len(keys) == 1 and not self._store.bindings.is_bound(*keys[0]):
@@ -87,7 +116,7 @@ class Runner:
 
     async def _settle(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> bool:
         if not await self._try(pool, access, jobs):
-            for job in jobs:
+            for job in _runnable(jobs):
                 await self._try(pool, job.access, [job])
         return True
 
@@ -98,21 +127,25 @@ class Runner:
         except PhantomError as error:
             self._fail(jobs, error)
             return error.sqlstate != _LOCK_TIMEOUT and not (len(jobs) > 1 and is_own_fault(error))
+        except OverBudget as error:  # Outside of a job, so perhaps during the commit.
+            self._fail(jobs, UnknownOutcome(error.message))
         except Exception:
             self._fail(jobs, UnknownOutcome("internal error; see the node's log"))
             raise
         return True
 
     def _fail(self, jobs: Sequence[Job], error: PhantomError) -> None:
-        for job in jobs:
+        for job in _runnable(jobs):
             self._store.counts.unknown_outcomes += isinstance(error, UnknownOutcome)
             job.reply = from_sql(error, job.name)
 
     async def _retry(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> None:
         deadline, pause_s, has_looked = trio.current_time() + RETRY_S, 0.001, False
-        while True:
+        while jobs := list(_runnable(jobs)):
             try:
                 await self._attempt(pool, access, jobs)
+            except _JobStopped:
+                continue
             except Restart as restart:
                 access = restart.access
             except PhantomError as error:
@@ -130,25 +163,44 @@ class Runner:
     async def _attempt(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> None:
         session = await pool.take()
         transaction = Transaction(session, access)
+        spent = [(it.budget, it.budget.charged_bytes, it.budget.reply_bytes) for it in jobs]
         try:
             databases = Databases(self._store, transaction)
-            for number, keys in sorted((await self._stored_keys(jobs)).items()):
-                await databases[number].load(keys)
-            if len(jobs) > 1:
-                await _prefetch(databases, jobs)
-            async for some in Slices(jobs, 32):
-                for job in some:
-                    try:
-                        job.reply = await job.run(databases)
-                    except ReplyError as error:
-                        job.reply = error
+            await self._run_jobs(databases, jobs)
             await databases.finish()
-        except (PhantomError, Restart) as error:
+        except (PhantomError, Restart, _JobStopped) as error:
+            for budget, charged_bytes, reply_bytes in spent:
+                budget.charged_bytes, budget.reply_bytes = charged_bytes, reply_bytes
             if not isinstance(error, UnknownOutcome):
                 await transaction.roll_back()
             raise
         finally:
             pool.give_back(session)
+
+    async def _run_jobs(self, databases: Databases, jobs: Sequence[Job]) -> None:
+        if len(jobs) > 1:
+            try:
+                with Spending(Budget(trio.current_time)):
+                    await self._load(databases, jobs)
+                    await _prefetch(databases, jobs)
+            except OverBudget as error:
+                raise LimitExceeded(error.message) from error  # So the jobs run one by one.
+        async for some in Slices(jobs, 32):
+            for job in some:
+                try:
+                    with Spending(job.budget):
+                        if len(jobs) == 1:
+                            await self._load(databases, jobs)
+                        job.reply = await job.run(databases)
+                except ReplyError as error:
+                    job.reply = error
+                except OverBudget as error:
+                    job.overrun = error
+                    raise _JobStopped from error
+
+    async def _load(self, databases: Databases, jobs: Sequence[Job]) -> None:
+        for number, keys in sorted((await self._stored_keys(jobs)).items()):
+            await databases[number].load(keys)
 
     async def _stored_keys(self, jobs: Sequence[Job]) -> dict[int, list[bytes]]:
         by_database: dict[int, list[bytes]] = {}
@@ -158,6 +210,16 @@ class Runner:
                 if len(key) <= KEY_BYTES_MAX and not is_bound(number, key):
                     by_database.setdefault(number, []).append(key)
         return by_database
+
+
+def _runnable(jobs: Sequence[Job]) -> Iterator[Job]:
+    """Yield the jobs that neither have exceeded a limit nor follow such a job of their client."""
+    stopped: set[Budget] = set()
+    for job in jobs:
+        if job.overrun is None and job.budget not in stopped:
+            yield job
+        if job.overrun is not None:
+            stopped.add(job.budget)
 
 
 async def _prefetch(databases: Databases, jobs: Sequence[Job]) -> None:

@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from enum import Enum
 
+from phantomdb.base.budget import check_time
 from phantomdb.base.errors import PhantomError, UnknownOutcome
 from phantomdb.core.sql import Parameter, Result, SqlSession, Statement
 
@@ -58,6 +59,7 @@ class Transaction:
 
     async def run(self, statements: Sequence[Statement]) -> list[Result]:
         """Run the queued statements and then these. Return the results of these."""
+        check_time()
         queued, self._queued = self._queued, []
         self._queued_parameters = self._queued_bytes = 0
         results = await self._session.execute_many([*queued, *statements])

@@ -9,6 +9,7 @@
 import base64
 import hashlib
 import json
+import math
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -19,7 +20,7 @@ from ipaddress import ip_address
 
 import trio
 
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.base.world import Address
 from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP, TOKENS
 from phantomdb.core import Node
@@ -75,6 +76,7 @@ class Caller:
     role: str = ""
     login: str = ""
     power: Power = Power.NONE
+    is_superuser: bool = False
 
     def needs(self, power: Power) -> None:
         """Raise `NotAllowed` unless the caller has at least this level."""
@@ -98,6 +100,40 @@ async def known_role(node: Node, name: str, whence: str) -> KnownRole:
     with trio.move_on_after(QUORUM_WAIT_S), suppress(PhantomError):
         await node.barrier(ROWS_GROUP)
     return await node.role(name, whence)
+
+
+async def require_connect(node: Node, role: str, database: str = "") -> None:
+    """Raise `NotAllowed` unless a role has CONNECT on a database, by default the first.
+
+    The node's own sessions skip that check of a login. Raises `NoLeader` without a quorum.
+    """
+    text = "SELECT current_database()::text, has_database_privilege(current_database(), 'CONNECT')"
+    with await node.connect(role, database=database) as session:
+        [[name, is_granted]] = (await session.execute(text)).rows
+    if not is_granted:
+        raise NotAllowed(f'role "{role}" has no CONNECT privilege on database "{name}"')
+
+
+class ConnectRights:
+    """Checks CONNECT on the first database, which holds the keys and the documents."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        #: The roles that had it at their last check.
+        self._granted: set[str] = set()
+
+    async def require(self, role: str) -> None:
+        """Like `require_connect`, but without a quorum the role's last check stands."""
+        try:
+            with trio.move_on_after(QUORUM_WAIT_S if role in self._granted else math.inf):
+                await require_connect(self._node, role)
+                self._granted.add(role)
+        except NoLeader:
+            if role not in self._granted:
+                raise
+        except NotAllowed:
+            self._granted.discard(role)
+            raise
 
 
 class Guesses:
@@ -178,7 +214,7 @@ async def log_in(
             role = await find_role(request.said, request.whence)
             return _caller(request.said, "certificate", role)
         case "" if request.trust == "anyone":
-            return Caller("postgres", "trust", Power.ADMIN)
+            return Caller("postgres", "trust", Power.ADMIN, is_superuser=True)
     raise NoLogin("a login is needed", hint="Send a password, a token or a client certificate.")
 
 
@@ -217,7 +253,7 @@ def _caller(name: str, login: str, role: KnownRole) -> Caller:
     if not role.oid:
         raise _failed()
     powers = (it for it in Power if role.is_superuser or it.role in role.acts_for)
-    return Caller(name, login, max(powers, default=Power.NONE))
+    return Caller(name, login, max(powers, default=Power.NONE), role.is_superuser)
 
 
 def _failed() -> NoLogin:

@@ -4,15 +4,15 @@ from itertools import pairwise
 
 import trio
 
-from phantomdb.caching.pacing import BUDGET_S, Budget
+from phantomdb.caching.pacing import TURN_S, Turn
 
 
-async def test_many_busy_connections_delay_another_task_by_a_few_budgets(mock_clock):
-    budget, turns, done = Budget(), [], []
+async def test_many_busy_connections_delay_another_task_by_a_few_turns(mock_clock):
+    turn, turns, done = Turn(), [], []
 
     async def connection():
         for _ in range(16):
-            await budget.wait()
+            await turn.wait()
             mock_clock.jump(0.001)
         done.append(True)
 
@@ -23,4 +23,4 @@ async def test_many_busy_connections_delay_another_task_by_a_few_budgets(mock_cl
         while len(done) < 50:
             await trio.lowlevel.checkpoint()
             turns.append(trio.current_time())
-    assert max(after - before for before, after in pairwise(turns)) <= 5 * BUDGET_S
+    assert max(after - before for before, after in pairwise(turns)) <= 5 * TURN_S

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from phantomdb.base.budget import OverBudget
 from phantomdb.base.errors import by_sqlstate
 from phantomdb.caching.store.keyspace import Counts
 from phantomdb.caching.store.runner import Job, Runner
@@ -65,3 +66,41 @@ async def test_jobs_that_wait_for_one_key_share_a_commit():
         for job in jobs:
             nursery.start_soon(database.runner.run, "", [job])
     assert ([job.reply for job in jobs], database.commits) == ([1] * 50, 2)
+
+
+def an_overrun(attempts):
+    async def run(_databases):
+        attempts.append(True)
+        raise OverBudget
+
+    return Job("sunion", Access.WRITE, [(0, b"key")], run)
+
+
+@pytest.mark.usefixtures("autojump_clock")
+async def test_a_job_over_its_budget_fails_once_and_its_batch_commits_without_it():
+    database, attempts = Database(), []
+    jobs = [a_write(), a_write(), an_overrun(attempts), a_write()]
+    async with trio.open_nursery() as nursery:
+        for job in jobs:
+            nursery.start_soon(database.runner.run, "", [job])
+            await trio.sleep(0.01)
+    assert jobs.pop(2).reply.text.endswith(b"too long; nothing was changed")
+    assert ([job.reply for job in jobs], len(attempts), database.commits) == ([1] * 3, 1, 2)
+
+
+@pytest.mark.usefixtures("autojump_clock")
+async def test_the_jobs_of_a_client_stop_before_the_one_that_spends_their_budget():
+    database, jobs = Database(), [a_write(), an_overrun([]), a_write()]
+    assert await database.runner.run("", jobs) == 1
+    assert (jobs[0].reply, jobs[2].reply, database.commits) == (1, None, 1)
+
+
+@pytest.mark.usefixtures("autojump_clock")
+async def test_an_interrupted_commit_has_an_unknown_outcome():
+    async def interrupted(_statements):
+        raise OverBudget
+
+    database, job = Database(), a_write()
+    database.execute_many = interrupted
+    await database.runner.run("", [job])
+    assert job.reply.text.startswith(b"UNKNOWN")

@@ -1,0 +1,107 @@
+"""A role's rights hold in scripts, transactions and subscriptions, and after they change."""
+
+import pytest
+from kit.cluster import wait_until
+from kit.resp import Raw, login_role, without_connect
+
+
+@pytest.fixture
+def member(cache_node, cache):  # noqa: ARG001 - it creates the cache's roles
+    """Give the name of a role that may use keys and scripts, and its connection."""
+    with (
+        login_role(cache_node, "phantom_cache", "phantom_scripts") as login,
+        Raw(cache_node.resp.port) as raw,
+    ):
+        assert raw("AUTH", *login.values()) == "+OK"
+        yield login["username"], raw
+
+
+def log_in(node, role):
+    with Raw(node.resp.port) as raw:
+        return raw("AUTH", role, "a long one")
+
+
+def test_a_script_has_no_more_rights_than_its_client(cache_node, raw):
+    with login_role(cache_node, "phantom_scripts") as login, Raw(cache_node.resp.port) as runner:
+        runner("AUTH", *login.values())
+        raw("SUBSCRIBE", "orders")
+        for words in ("'publish', 'orders', 'x'", "'flushall'", "'keys', '*'", "'dbsize'"):
+            for call in ("call", "pcall"):
+                assert runner("EVAL", f"return redis.{call}({words})", 0).startswith("-NOPERM")
+        assert "not allowed from script" in runner("EVAL", "redis.call('config', 'resetstat')", 0)
+        assert raw("PING") == [b"pong", b""]
+
+
+def test_a_script_of_a_member_publishes(member, raw):
+    raw("SUBSCRIBE", "orders")
+    assert member[1]("EVAL", "return redis.call('publish', 'orders', 'x')", 0) == ":1"
+    assert raw.read() == [b"message", b"orders", b"x"]
+
+
+@pytest.mark.parametrize("command", ["SUBSCRIBE", "PSUBSCRIBE"])
+def test_a_subscriber_that_loses_its_right_is_closed(member, db, command):
+    role, subscriber = member
+    subscriber(command, "payments")
+    db.execute(f"REVOKE phantom_cache FROM {role}")
+    with pytest.raises(EOFError):
+        subscriber.read()
+
+
+def test_a_subscriber_that_changes_to_a_role_without_the_right_is_closed(cache_node, raw):
+    raw("HELLO", 3)
+    raw("SUBSCRIBE", "payments")
+    with login_role(cache_node) as login:
+        assert raw("AUTH", *login.values()) == "+OK"
+        with pytest.raises(EOFError):
+            raw.read()
+
+
+def test_exec_checks_the_rights_of_queued_commands_again(cache_node, member, db, raw):
+    role, queuing = member
+    queuing.pipeline([["MULTI"], ["PUBLISH", "orders", "x"]])
+    with Raw(cache_node.resp.port) as witness:
+        # All connections of a role see a change together, and this one is closed by it.
+        witness.pipeline([["AUTH", role, "a long one"], ["SUBSCRIBE", "orders"]])
+        db.execute(f"REVOKE phantom_cache FROM {role}")
+        with pytest.raises(EOFError):
+            witness.read()
+    assert queuing("EXEC").startswith("-NOPERM")
+    assert raw("PUBLISH", "orders", "x") == ":0"
+
+
+def test_a_blocked_pop_takes_nothing_after_a_revocation(cache_node, member, db, raw):
+    role, popping = member
+    popping.send("BLPOP", "jobs", 0)
+    wait_until(cache_node, "it blocks", lambda: b"flags=b" in raw("CLIENT", "LIST"))
+    db.execute(f"REVOKE phantom_cache FROM {role}")
+    raw("RPUSH", "jobs", "private")
+    assert popping.read().startswith("-NOPERM")
+    assert raw("LLEN", "jobs") == ":1"
+
+
+@pytest.mark.parametrize("change", ["ALTER ROLE {} NOLOGIN", "DROP ROLE {}"])
+def test_a_role_that_may_not_log_in_loses_even_a_blocked_connection(cache_node, member, db, change):
+    role, popping = member
+    popping.send("BLPOP", "jobs", 0)
+    db.execute(change.format(role))
+    with pytest.raises(EOFError):  # noqa: PT012 - the pop may first see that its role is gone
+        assert popping.read().startswith("-")
+        popping.read()
+    assert log_in(cache_node, role).startswith("-WRONGPASS")
+
+
+def test_an_expired_password_admits_no_new_connection(cache_node, member, db):
+    role, _ = member
+    db.execute(f"ALTER ROLE {role} VALID UNTIL '2001-01-01'")
+    assert log_in(cache_node, role).startswith("-WRONGPASS")
+
+
+def test_a_role_needs_connect_on_the_database(cache_node, member, db):
+    role, connected = member
+    with without_connect(db):
+        assert "no CONNECT privilege" in log_in(cache_node, role)
+        with pytest.raises(EOFError):
+            connected.read()
+        db.execute(f"GRANT CONNECT ON DATABASE postgres TO {role}")
+        assert log_in(cache_node, role) == "+OK"
+        db.execute(f"REVOKE CONNECT ON DATABASE postgres FROM {role}")
