@@ -25,6 +25,7 @@ from phantomdb.search.shards.peers import Peers
 from phantomdb.serve.admin import patroni
 from phantomdb.serve.admin.calls import Call, Services
 from phantomdb.serve.admin.dispatch import ROUTES
+from phantomdb.serve.admin.login import require_connect
 from phantomdb.serve.health import Health
 
 _T = TypeVar("_T")
@@ -127,6 +128,8 @@ class Sources:
         """Return the rows of a query, each by column name."""
         self.require_quorum()
         role = "" if self._call.caller.login == "trust" else self.role
+        if not self._call.caller.is_superuser:
+            await require_connect(self.node, role, database)
         with await self.node.connect(role, FACT_S, database=database) as session:
             await session.execute_many([(it, ()) for it in _SETTINGS])
             result = await session.execute(text, *parameters)

@@ -6,13 +6,15 @@ import os
 import re
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote
 
 import pytest
 from kit.cluster import running_cluster, session, wait_until
 from kit.console import MARKUP, PAGES, fetch, lock_wait, operations
-from kit.resp import login_role
+from kit.resp import login_role, without_connect
+from psycopg.errors import DuplicateObject
 
 from phantomdb.console import pages
 
@@ -107,9 +109,14 @@ def test_a_web_site_cannot_read_it_through_a_trusted_browser(furnished):
     assert {fetch(furnished, "/ui", host=it)[0] for it in ("localhost:80", "[::1]:80")} == {200}
 
 
-def test_a_monitor_sees_no_more_than_sql_would_show_it(furnished):
-    with session(furnished) as db:
+@pytest.fixture
+def monitor_role(furnished):
+    with session(furnished) as db, suppress(DuplicateObject):
         db.execute("CREATE ROLE phantom_monitor")
+
+
+@pytest.mark.usefixtures("monitor_role")
+def test_a_monitor_sees_no_more_than_sql_would_show_it(furnished):
     with login_role(furnished) as guest, login_role(furnished, "phantom_monitor") as monitor:
         status, body, _ = fetch(furnished, "/ui", **basic(guest))
         assert (status, "GRANT phantom_monitor" in body) == (403, True)
@@ -125,6 +132,18 @@ def test_a_monitor_sees_no_more_than_sql_would_show_it(furnished):
         [grant] = commands_of(furnished, "sagas", **basic(monitor))
         run(grant)
         assert "is stuck" in text_of(furnished, "sagas", **basic(monitor))
+
+
+@pytest.mark.usefixtures("monitor_role")
+def test_a_monitor_reads_nothing_of_a_database_without_connect(furnished):
+    with (
+        session(furnished) as db,
+        login_role(furnished, "phantom_monitor") as monitor,
+        without_connect(db),
+    ):
+        for page in ("tables", "statements", "sagas"):
+            assert "no CONNECT privilege" in text_of(furnished, page, **basic(monitor)), page
+        assert "Not available" not in text_of(furnished, "nodes", **basic(monitor))
 
 
 @pytest.mark.slow

@@ -20,6 +20,7 @@ from phantomdb.search.indexes.catalog import Index
 from phantomdb.search.indexes.sessions import SUPERUSER, Sessions
 from phantomdb.serve.admin.login import (
     QUORUM_WAIT_S,
+    ConnectRights,
     Guesses,
     TooManyGuesses,
     check_browser,
@@ -40,6 +41,7 @@ class Access:
         self._node = node
         self._sessions = sessions
         self._guesses = Guesses()
+        self._connect = ConnectRights(node)
         #: The role and the time of each login, by the hash of its credentials.
         self._logins: dict[bytes, tuple[str, float]] = {}
         #: When each role, table, version and privilege was confirmed, and last looked up.
@@ -50,9 +52,9 @@ class Access:
         if is_trusted(request):
             check_browser(request)
             return SUPERUSER
-        shown = repr(
-            (request.trust, request.said, headers.get("authorization"), "origin" in headers)
-        )
+        # The host is part of the key, because a role may be limited to some addresses.
+        host, secret = request.whence.rpartition(":")[0], headers.get("authorization")
+        shown = repr((request.trust, request.said, secret, "origin" in headers, host))
         key, now = hashlib.sha256(shown.encode()).digest(), trio.current_time()
         role, since = self._logins.get(key, ("", -math.inf))
         if now < since + REMEMBERED_S:
@@ -61,6 +63,8 @@ class Access:
             caller = await log_in(self._node, request, self._guesses, needs_quorum=False)
         except TooManyGuesses as error:
             raise SearchError(429, "security_exception", error.message) from None
+        if not caller.is_superuser:
+            await self._connect.require(caller.role)
         if len(self._logins) >= _ENTRIES_MAX:
             self._logins.clear()
         self._logins[key] = caller.role, now
