@@ -1,5 +1,6 @@
 """`phantomdb start`: a node in the foreground."""
 
+import gc
 import os
 import re
 import sys
@@ -23,8 +24,6 @@ from phantomdb.base.settings import (
 )
 from phantomdb.base.world import Address
 from phantomdb.cli import config_file
-from phantomdb.node.exits import exit_code
-from phantomdb.node.launch import Launcher
 from phantomdb.node.logs import to_stderr
 from phantomdb.node.world import RealWorld
 
@@ -472,6 +471,18 @@ def start(
         log_bytes=log_retention,
         network=Network(network),
     )
+    _run(settings, world, ready_fd)
+
+
+def _run(settings: NodeSettings, world: RealWorld, ready_fd: int) -> None:
+    """Load the node and run it. Help and usage errors do not wait for these imports."""
+    # Modules live as long as the process, so the collector need never scan their objects.
+    gc.disable()
+    from phantomdb.node.exits import exit_code  # noqa: PLC0415
+    from phantomdb.node.launch import Launcher  # noqa: PLC0415
+
+    gc.freeze()
+    gc.enable()
     cores, descriptors = RealWorld.cores(), RealWorld.descriptors()
     launcher = Launcher(settings, world, cores=cores, descriptors=descriptors)
     try:
