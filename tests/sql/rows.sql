@@ -187,7 +187,8 @@ SELECT * FROM information_schema._pg_expandarray('{a}'::varchar[])
 
 SELECT * FROM _pg_expandarray('{1}'::int[])
 
-SELECT * FROM pg_get_keywords()
+# test_claimed.py compares all keywords.
+SELECT * FROM pg_get_keywords() WHERE word IN ('abort', 'all', 'between', 'binary', 'day', 'zone')
 
 # LATERAL VALUES and set operations.
 
