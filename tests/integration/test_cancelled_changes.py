@@ -1,7 +1,7 @@
 """CREATE and DROP that are cancelled: they answer what has become of them, however late it was."""
 
 from kit.frontend import Frontend
-from kit.steady import LEADER_CHANGED, settled, undisturbed
+from kit.steady import LEADER_CHANGED, lift_timeout, settled, undisturbed
 
 from phantomdb.client.processes import Cluster
 
@@ -16,8 +16,7 @@ def timed(db: Frontend, sql: str, milliseconds: int) -> str:
     """Run a statement that has so much time; returns its SQLSTATE."""
     db.query(f"SET statement_timeout = {milliseconds}")
     code = db.query(sql).sqlstate
-    while db.query("SET statement_timeout = 0").sqlstate:
-        pass  # It was under the timeout that it ends.
+    lift_timeout(db)
     return code
 
 

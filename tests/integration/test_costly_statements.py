@@ -4,11 +4,12 @@ The patterns here take hours by themselves, so that what ends was ended in the m
 """
 
 import os
+from functools import partial
 
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of
-from kit.frontend import SYNC, Frontend, bind, describe, execute, parse
-from kit.steady import LEADER_CHANGED, settled, undisturbed
+from kit.frontend import SYNC, Answer, Frontend, bind, describe, execute, parse
+from kit.steady import settled, undisturbed
 
 from phantomdb.client.processes import Cluster, NodeProcess
 
@@ -35,6 +36,13 @@ def done(db: Frontend, sql: str) -> list[tuple[str | None, ...]]:
     return answer.values()
 
 
+def run_beside(db: Frontend, beside: Frontend, statement: str) -> Answer:
+    """Run a costly statement, and check that another session is served meanwhile."""
+    db.send(parse(statement), bind([b"a"]), describe("P"), execute(), SYNC)
+    assert beside.query("SELECT 1").values() == [("1",)]
+    return undisturbed(db.answer())
+
+
 @pytest.mark.parametrize("statement", STATEMENTS.values(), ids=STATEMENTS.keys())
 def test_a_statement_that_computes_for_hours_ends_with_its_time_and_holds_nobody_up(
     shared_cluster: Cluster, statement: str
@@ -47,11 +55,7 @@ def test_a_statement_that_computes_for_hours_ends_with_its_time_and_holds_nobody
         for node in shared_cluster.nodes:
             with Frontend.connect(node.pg.port) as db:
                 db.query("SET statement_timeout = 500")
-                db.send(parse(statement), bind([b"a"]), describe("P"), execute(), SYNC)
-                # The node whose thread might be held up has time for others.
-                assert beside.query("SELECT 1").values() == [("1",)]
-                code = db.answer().sqlstate
-                assert code == "57014" or code in LEADER_CHANGED, code
+                assert settled(partial(run_beside, db, beside, statement)).sqlstate == "57014"
         # Latches and workers are free.
         assert done(beside, "SELECT k, n FROM costly ORDER BY k") == [("1", "10"), ("3", "30")]
         done(beside, "UPDATE costly SET n = 10 WHERE k = 1")
@@ -82,10 +86,10 @@ def test_values_that_take_gigabytes_are_refused_and_the_node_lives(
         rows = ", ".join(f"({k}, '{'x' * 100}')" for k in range(1_000))
         done(db, f"INSERT INTO letters VALUES {rows} ON CONFLICT DO NOTHING")
         for made in ("repeat(b, 50000)", "lpad(b, 5000000)", "replace(b, 'x', repeat('y', 50000))"):
-            answer = db.query(f"SELECT count(*) FROM letters WHERE length({made}) > 5")
-            assert answer.sqlstate in {"53200"} | LEADER_CHANGED, made
+            sql = f"SELECT count(*) FROM letters WHERE length({made}) > 5"
+            assert settled(lambda sql=sql: undisturbed(db.query(sql))).sqlstate == "53200", made
         # A parameter of 5 MB for each row, which no function makes.
-        answer = db.extended("SELECT $1::text FROM letters", [b"w" * 5_000_000])
-        assert answer.sqlstate in {"53200"} | LEADER_CHANGED
+        wide = partial(db.extended, "SELECT $1::text FROM letters", [b"w" * 5_000_000])
+        assert settled(lambda: undisturbed(wide())).sqlstate == "53200"
         assert done(db, "SELECT count(*) FROM letters") == [("1000",)]
         done(db, "DROP TABLE IF EXISTS letters")

@@ -201,7 +201,7 @@ def test_a_prepared_statement_answers_for_the_table_that_is_there(
             db.send(bind(name="s"), execute(), SYNC)
             answer = undisturbed(db.answer())
             message = answer.errors[0]["M"] if answer.errors else ""
-            undisturbed(ddl.query("DROP TABLE changing"))
+            ddl.query("DROP TABLE changing")
             return answer.rows, answer.sqlstate, message
 
     def make(ddl: Frontend, columns: str) -> None:

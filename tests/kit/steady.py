@@ -1,13 +1,13 @@
-"""Statements through a cluster whose leader may change at any time, on a starved machine above all.
+"""Retries a statement that a change of leaders has refused or left in doubt.
 
     settled(lambda: db.execute("INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING"))
 
-A leader that gets no processor for a second loses its office, and some statements are answered so:
-nothing was done, or nobody knows. Where a test does not ask about leaders, it runs again what may
-be run twice. Only these answers are met like that; everything else is the test's to judge.
+A starved leader loses its lease, and statements then fail with a SQLSTATE that
+docs/reference/errors.md tells clients to retry. Only those are retried, a bounded number of times.
+Never wrap a comparison in `settled`: a retry would discard the wrong answers before it.
 
-A statement whose schema changed under it is 40001 too. No leader is the reason, and nobody should
-see it: it is not run again. Nor is anything for ever, for what fails each time has another cause.
+A statement whose schema changed under it gets 40001 too. No client should see that, so it is not
+retried.
 """
 
 import time
@@ -15,47 +15,53 @@ from collections.abc import Callable
 from typing import TypeVar
 
 import psycopg
-from kit.frontend import Answer
+from kit.frontend import Answer, Frontend
 
-#: No leader, another one, an outcome that a lost one took with it.
+#: With 40003 the outcome is unknown. With the others, the statement had no effect.
 LEADER_CHANGED = frozenset({"25006", "40001", "40003", "57P03"})
-#: What a statement is told whose tables are not those that it was bound to.
+#: The start of the message of a statement whose tables changed after it was bound.
 SCHEMA_CHANGED = "the schema changed"
-#: How long leaders may change, in seconds.
-SETTLED_S = 60.0
+#: The pause before each retry, in seconds. Together they outlast a minute without a leader.
+PAUSES_S = tuple(min(0.02 * 2**retry, 4.0) for retry in range(22))
 
 T = TypeVar("T")
 
 
 class LeaderChanged(Exception):
-    """An answer says so."""
+    """An answer had one of the SQLSTATEs in `LEADER_CHANGED`."""
 
 
 def undisturbed(answer: Answer) -> Answer:
-    """Return an answer that no change of leaders had a part in; raises `LeaderChanged`."""
+    """Return the answer, or raise `LeaderChanged` if it reports a change of leaders."""
     message = answer.error["M"] if answer.errors else ""
-    if _leader_changed(answer.sqlstate, message):
+    if _is_retryable(answer.sqlstate, message):
         raise LeaderChanged(message)
     return answer
 
 
 def settled(run: Callable[[], T]) -> T:
-    """Run what may be run twice until no answer says that the leader changed meanwhile.
-
-    After `SETTLED_S` the last such answer is raised.
-    """
-    end = time.monotonic() + SETTLED_S
-    while True:
+    """Call the idempotent `run`, and retry it after a change of leaders. Raises the last error."""
+    for pause_s in PAUSES_S:
         try:
             return run()
         except LeaderChanged:
-            if time.monotonic() > end:
-                raise
+            pass
         except psycopg.Error as error:
-            message = error.diag.message_primary or ""
-            if not _leader_changed(error.sqlstate, message) or time.monotonic() > end:
+            if not _is_retryable(error.sqlstate, error.diag.message_primary or ""):
                 raise
+        time.sleep(pause_s)
+    return run()
 
 
-def _leader_changed(sqlstate: str | None, message: str) -> bool:
+def lift_timeout(db: Frontend) -> None:
+    """Turn `statement_timeout` off. That statement is itself under the timeout, so it may fail."""
+    for pause_s in PAUSES_S:
+        if not (sqlstate := db.query("SET statement_timeout = 0").sqlstate):
+            return
+        assert sqlstate == "57014"
+        time.sleep(pause_s)
+    raise AssertionError("SET statement_timeout = 0 timed out every time")
+
+
+def _is_retryable(sqlstate: str | None, message: str) -> bool:
     return sqlstate in LEADER_CHANGED and not message.startswith(SCHEMA_CHANGED)

@@ -12,7 +12,6 @@ from kit.gauges import metric
 from kit.rebalancing import local_groups
 from kit.rebalancing import run as run_command
 from kit.sqlfile import ask, brief, compare, differences, statements
-from kit.steady import settled, undisturbed
 
 from phantomdb.client.processes import Cluster, NodeProcess
 
@@ -39,8 +38,6 @@ def run_file(
             sql = statement.sql
             tables |= set(_TABLE.findall(sql))
             theirs, ours = ask(wanted, sql, protocol), ask(found, sql, protocol)
-            if ours.sqlstate != theirs.sqlstate:  # Read-only transactions have one of its codes.
-                undisturbed(ours)
             differs = compare(theirs, ours, sql)
             if is_distributed and not ours.errors:
                 wrong += [f"{name}:{statement.line}: {it}" for it in distributor.after(sql)]
@@ -79,12 +76,8 @@ def follower(shared_cluster: Cluster) -> NodeProcess:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", FILES)
 def test_a_follower_has_postgresqls_answer(oracle: int, follower: NodeProcess, name: str) -> None:
-    def run() -> None:
-        with Frontend.connect(oracle) as wanted, Frontend.connect(follower.pg.port) as found:
-            run_file(name, "simple", wanted, found)
-
-    # From its beginning: what a statement left in doubt is in the way of the next.
-    settled(run)
+    with Frontend.connect(oracle) as wanted, Frontend.connect(follower.pg.port) as found:
+        run_file(name, "simple", wanted, found)
 
 
 @pytest.mark.parametrize("name", FILES)
@@ -102,12 +95,8 @@ def test_distributed_tables_on_three_nodes_have_postgresqls_answer(
 ) -> None:
     leader = leader_of(sharding_cluster, ROWS_GROUP)
     port = next(node for node in sharding_cluster.nodes if node is not leader).pg.port
-
-    def run() -> None:
-        with Frontend.connect(oracle) as wanted, Frontend.connect(port) as found:
-            run_file(name, "simple", wanted, found, is_distributed=True)
-
-    settled(run)
+    with Frontend.connect(oracle) as wanted, Frontend.connect(port) as found:
+        run_file(name, "simple", wanted, found, is_distributed=True)
 
 
 @pytest.fixture(scope="module")
@@ -127,11 +116,8 @@ def empty_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess
 def test_a_node_without_shards_has_postgresqls_answer(
     oracle: int, empty_node: NodeProcess, name: str
 ) -> None:
-    def run() -> None:
-        with Frontend.connect(oracle) as wanted, Frontend.connect(empty_node.pg.port) as found:
-            run_file(name, "simple", wanted, found, is_distributed=True)
-
-    settled(run)
+    with Frontend.connect(oracle) as wanted, Frontend.connect(empty_node.pg.port) as found:
+        run_file(name, "simple", wanted, found, is_distributed=True)
 
 
 def test_remote_shards_are_read_in_pages_under_a_transactions_own_writes(

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from kit import stand_in
+from kit import stand_in, steady
 from kit.cluster import leader_of, running_cluster, wait_ready
 from kit.steady import LEADER_CHANGED, settled
 
@@ -235,3 +235,15 @@ class TestTheKit:
         with pytest.raises(psycopg.errors.UniqueViolation):
             settled(run)
         assert answers == ["never asked"]
+
+    def test_a_statement_is_retried_a_bounded_number_of_times(self, monkeypatch):
+        monkeypatch.setattr(steady, "PAUSES_S", (0, 0))
+        attempts = []
+
+        def run() -> None:
+            attempts.append("57P03")
+            raise psycopg.errors.CannotConnectNow
+
+        with pytest.raises(psycopg.errors.CannotConnectNow):
+            settled(run)
+        assert len(attempts) == 3
