@@ -1,22 +1,28 @@
 """Shares one oracle, one node and one cluster among the tests of a worker.
 
+Any other node belongs to one test or one module, and ends with it: idle nodes take processor time
+from the running test, and a starved leader loses its lease.
+
 The source tree itself stays out of the path: the installed package is tested.
 """
 
 import os
-import sys
 from collections.abc import Iterator
 
 import hypothesis
 import pytest
-from _pytest.runner import runtestprotocol
-from kit.cluster import running_cluster, terms
+from kit.cluster import running_cluster
 from kit.lending import lent_cluster
 from kit.servers import has_postgres, postgres
 from kit.spread import start_shard_groups
 
 from phantomdb.client import processes
 from phantomdb.client.processes import Cluster, NodeProcess
+
+ALL_LISTENERS = {"serves_resp": True, "serves_search": True}
+
+# Otherwise each node of an editable install would compile the whole package when it starts.
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 # The same examples in each run, however long the machine takes over one of them.
 hypothesis.settings.register_profile(
@@ -57,8 +63,8 @@ def oracle() -> Iterator[int]:
 
 @pytest.fixture(scope="session")
 def shared_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    """Run a cluster of one for all tests that do it no harm."""
-    with running_cluster(tmp_path_factory.mktemp("one"), nodes=1) as cluster:
+    """Run a cluster of one with all listeners, for all tests that do it no harm."""
+    with running_cluster(tmp_path_factory.mktemp("one"), nodes=1, **ALL_LISTENERS) as cluster:
         yield cluster.nodes[0]
 
 
@@ -71,82 +77,41 @@ def node(shared_node: NodeProcess) -> Iterator[NodeProcess]:
 
 
 @pytest.fixture(scope="session")
-def sharding_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    """Run a cluster of one for tests that distribute tables: shard groups are never dropped."""
-    with running_cluster(tmp_path_factory.mktemp("one-sharded"), nodes=1) as cluster:
-        yield cluster.nodes[0]
-
-
-@pytest.fixture(scope="session")
-def search_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Run three nodes with search listeners, for all tests that do them no harm."""
-    with lent_cluster(tmp_path_factory.mktemp("search-three"), serves_search=True) as cluster:
-        yield cluster
-
-
-@pytest.fixture(scope="session")
-def sharding_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Run three nodes for tests that distribute tables."""
-    with lent_cluster(tmp_path_factory.mktemp("three-sharded"), nodes=3) as cluster:
-        start_shard_groups(cluster, 32)
-        yield cluster
-
-
-@pytest.fixture(scope="session")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Run three nodes for all tests that do them no harm."""
-    with running_cluster(tmp_path_factory.mktemp("three"), nodes=3) as cluster:
+    """Run three nodes with all listeners, for all tests that do them no harm."""
+    with lent_cluster(tmp_path_factory.mktemp("three"), nodes=3, **ALL_LISTENERS) as cluster:
         yield cluster
 
 
 @pytest.fixture(scope="session")
-def cache_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    """Run a cluster of one with a Redis listener."""
-    with running_cluster(tmp_path_factory.mktemp("one-cache"), nodes=1, serves_resp=True) as one:
-        yield one.nodes[0]
+def sharding_cluster(shared_cluster: Cluster) -> Cluster:
+    """Give the shared cluster, once it has 32 shard groups whose leaders have spread."""
+    start_shard_groups(shared_cluster, 32)
+    return shared_cluster
 
 
 @pytest.fixture(scope="session")
-def cache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Run three nodes with Redis listeners."""
-    with lent_cluster(tmp_path_factory.mktemp("three-cache"), serves_resp=True) as cluster:
-        yield cluster
+def sharding_node(shared_node: NodeProcess) -> NodeProcess:
+    """Give the shared node to a test that distributes tables."""
+    return shared_node
 
 
-#: For each run of a test so far, whether leaders were elected during it.
-ELECTIONS = pytest.StashKey[list[bool]]()
-#: What fails so often is the cause of its elections.
-RUNS_MAX = 3
+@pytest.fixture(scope="session")
+def cache_node(shared_node: NodeProcess) -> NodeProcess:
+    """Give the shared node to a test of the Redis listener."""
+    return shared_node
 
 
-@pytest.fixture
-def steady_cluster(request: pytest.FixtureRequest, shared_cluster: Cluster) -> Iterator[Cluster]:
-    """Give the shared cluster to a test that is not about leaders, and leaves nothing behind.
-
-    On a starved machine leaders change (`kit.steady`), and a whole program such as psql cannot
-    repeat the one statement. So the test runs again if it has failed *and* a term has changed.
-    """
-    before = terms(shared_cluster)
-    yield shared_cluster
-    request.node.stash[ELECTIONS][-1] = terms(shared_cluster) != before
+@pytest.fixture(scope="session")
+def cache_cluster(shared_cluster: Cluster) -> Cluster:
+    """Give the shared cluster to a test of the Redis listeners."""
+    return shared_cluster
 
 
-def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
-    """Run a test that has `steady_cluster`, and report its last run; others are left to pytest."""
-    if "steady_cluster" not in getattr(item, "fixturenames", ()):
-        return None
-    elections = item.stash.setdefault(ELECTIONS, [])
-    elections.append(False)
-    item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
-    reports = runtestprotocol(item, log=False, nextitem=nextitem)
-    if any(report.failed for report in reports) and elections[-1] and len(elections) < RUNS_MAX:
-        sys.stderr.write(f"\n{item.nodeid} failed during an election; running it again\n")
-        # Through the hook, so that this run has a timeout of its own.
-        return item.ihook.pytest_runtest_protocol(item=item, nextitem=nextitem)
-    for report in reports:
-        item.ihook.pytest_runtest_logreport(report=report)
-    item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
-    return True
+@pytest.fixture(scope="session")
+def search_cluster(shared_cluster: Cluster) -> Cluster:
+    """Give the shared cluster to a test of the search listeners."""
+    return shared_cluster
 
 
 @pytest.hookimpl(wrapper=True)

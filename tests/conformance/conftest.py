@@ -16,10 +16,10 @@ OURS = ["one node", "a follower of three"]
 
 
 @pytest.fixture
-def ports(oracle: int, node: NodeProcess, steady_cluster: Cluster) -> dict[str, int]:
+def ports(oracle: int, node: NodeProcess, shared_cluster: Cluster) -> dict[str, int]:
     """Give the port of each kind of server."""
-    leader = leader_of(steady_cluster, ROWS_GROUP)
-    follower = next(other for other in steady_cluster.nodes if other is not leader)
+    leader = leader_of(shared_cluster, ROWS_GROUP)
+    follower = next(other for other in shared_cluster.nodes if other is not leader)
     return {"postgresql": oracle, "one node": node.pg.port, "a follower of three": follower.pg.port}
 
 

@@ -12,12 +12,8 @@ CODE = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
-def test_a_page_runs_as_it_stands(request: pytest.FixtureRequest, page: Path) -> None:
-    code = "\n".join(CODE.findall(page.read_text()))
-    distributes = "create_distributed_table" in code
-    fixture = "sharding_cluster" if distributes else "shared_cluster"
-    fixture = "search_cluster" if "opensearchpy" in code else fixture
-    cluster: Cluster = request.getfixturevalue("cache_cluster" if "redis" in code else fixture)
+def test_a_page_runs_as_it_stands(sharding_cluster: Cluster, page: Path) -> None:
+    code, cluster = "\n".join(CODE.findall(page.read_text())), sharding_cluster
     # The feed finds the other nodes by itself.
     ports, is_feed = {"8001": cluster.nodes[0].admin.port}, "phantomdb.feed" in code
     for number, node in enumerate(cluster.nodes, 5001):

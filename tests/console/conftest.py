@@ -5,7 +5,7 @@ from kit.cluster import running_cluster
 from kit.console import furnish
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def furnished(tmp_path_factory):
     folder = tmp_path_factory.mktemp("console")
     with running_cluster(folder, nodes=1, serves_resp=True, serves_search=True) as cluster:

@@ -52,17 +52,17 @@ MOVE = "UPDATE entries SET amount = amount + %s WHERE namespace = %s AND id = %s
 
 
 @pytest.fixture(scope="module")
-def shared_cluster(tmp_path_factory):
-    """Make `steady_cluster` one in which no node holds all shards."""
+def four_nodes(tmp_path_factory):
+    """Run four nodes, so that none holds all shards."""
     with lent_cluster(tmp_path_factory.mktemp("four-sharded"), nodes=4) as cluster:
         start_shard_groups(cluster, 32)
         yield cluster
 
 
 @pytest.fixture
-def sessions(steady_cluster):
+def sessions(four_nodes):
     """Give a session on each node, in a fresh database with the empty tables."""
-    addresses = [node.pg for node in steady_cluster.nodes]
+    addresses = [node.pg for node in four_nodes.nodes]
     with fresh_database(addresses[0].port, host=addresses[0].host) as made, ExitStack() as stack:
         gateways = [Database(it.port, made.name, it.host) for it in addresses]
         opened = [stack.enter_context(closing(gateway.connect())) for gateway in gateways]
@@ -115,14 +115,14 @@ class TestCitusClusterSetup:
             [(version,)] = rows(db, "SELECT citus_version()")
             assert version.startswith("Citus ")
 
-    def test_worker_nodes_active(self, steady_cluster, sessions):
+    def test_worker_nodes_active(self, four_nodes, sessions):
         workers = "SELECT node_name, node_port FROM citus_get_active_worker_nodes()"
         health = "SELECT result FROM citus_check_cluster_node_health()"
-        for node, db in zip(steady_cluster.nodes, sessions, strict=True):
+        for node, db in zip(four_nodes.nodes, sessions, strict=True):
             wait_until(
                 node,
                 "every node has announced its SQL address",
-                lambda db=db: rows(db, workers) == addresses(steady_cluster),
+                lambda db=db: rows(db, workers) == addresses(four_nodes),
             )
             wait_until(
                 node,
@@ -143,12 +143,12 @@ class TestCitusClusterSetup:
                 ("tenants", "namespace", 32, colocation),
             ]
 
-    def test_reference_tables_exist(self, steady_cluster, db):
+    def test_reference_tables_exist(self, four_nodes, db):
         listed = """SELECT table_name::text, shard_count FROM citus_tables
                     WHERE citus_table_type = 'reference'"""
         assert rows(db, listed) == [("kinds", 1)]
         held = "SELECT nodename, nodeport FROM citus_shards WHERE table_name = 'kinds'::regclass"
-        assert rows(db, held) == addresses(steady_cluster)
+        assert rows(db, held) == addresses(four_nodes)
 
 
 class TestShardDistribution:
@@ -160,7 +160,7 @@ class TestShardDistribution:
         replicas = "SELECT count(*), count(DISTINCT nodeport) FROM citus_shards GROUP BY shardid"
         assert rows(db, replicas) == [(3, 3)] * 72 + [(len(sessions),) * 2]
 
-    def test_data_distribution_by_namespace(self, steady_cluster, db):
+    def test_data_distribution_by_namespace(self, four_nodes, db):
         sizes = """SELECT DISTINCT shardid, shard_size FROM citus_shards
                    WHERE table_name = 'entries'::regclass"""
         named = set()
@@ -168,7 +168,7 @@ class TestShardDistribution:
             fill_namespace(db, namespace, 200)
             named.add(shard_of(db, "entries", namespace))
             wait_until(
-                steady_cluster.nodes[0],
+                four_nodes.nodes[0],
                 "the named shards have grown",
                 lambda: {shard for shard, size in rows(db, sizes) if size > 10_000} == named,
             )
@@ -191,11 +191,11 @@ class TestShardDistribution:
 
 
 class TestDistributedQueries:
-    def test_distributed_insert(self, steady_cluster, sessions):
+    def test_distributed_insert(self, four_nodes, sessions):
         db, other, *_ = sessions
-        before = commits_across_shards(steady_cluster.nodes[0])
+        before = commits_across_shards(four_nodes.nodes[0])
         assert insert(db, INSERT, ENTRIES).rowcount == len(ENTRIES)
-        commits = commits_across_shards(steady_cluster.nodes[0]) - before
+        commits = commits_across_shards(four_nodes.nodes[0]) - before
         assert commits == 1 or (TARGET and commits > 1), "only a named cluster has other clients"
         assert rows(other, ALL) == sorted(ENTRIES)
         expected = dict(sums((shard_of(db, "entries", namespace), 3) for namespace in PLANS))
@@ -240,13 +240,13 @@ class TestDistributedQueries:
 
 
 class TestReferenceTablesForce:
-    def test_reference_table_replication(self, steady_cluster, sessions):
+    def test_reference_table_replication(self, four_nodes, sessions):
         written = []
         for kind, writer in enumerate(sessions):
             written.append((kind, f"through {kind}"))
             writer.execute("INSERT INTO kinds VALUES (%s, %s)", written[-1])
             assert [rows(db, "SELECT * FROM kinds") for db in sessions] == [written] * len(sessions)
-        for node, db in zip(steady_cluster.nodes, sessions, strict=True):
+        for node, db in zip(four_nodes.nodes, sessions, strict=True):
             db.execute("SET phantom.follower_reads = nearest")
             wait_until(
                 node,
@@ -268,8 +268,8 @@ class TestReferenceTablesForce:
 
 class TestShardRebalancing:
     @pytest.mark.own_nodes
-    def test_shard_placement_info(self, steady_cluster, db):
-        wait_spread(steady_cluster)
+    def test_shard_placement_info(self, four_nodes, db):
+        wait_spread(four_nodes)
         leaders = dict(rows(db, "SELECT shardid, leader FROM phantom_shards"))
         port_of_group = dict(rows(db, "SELECT groupid, nodeport FROM pg_dist_node"))
         listed, placed = defaultdict(list), defaultdict(list)
@@ -281,11 +281,11 @@ class TestShardRebalancing:
         assert len(listed) == 65
         for shard, ports in listed.items():
             assert len(set(ports)) == len(ports) >= 3
-            assert ports[0] == steady_cluster.node(leaders[shard]).pg.port
+            assert ports[0] == four_nodes.node(leaders[shard]).pg.port
 
         shard = shard_of(db, "entries", "north")
         held = listed[shard]
-        [free] = {node.pg.port for node in steady_cluster.nodes} - set(held)
+        [free] = {node.pg.port for node in four_nodes.nodes} - set(held)
         move = "SELECT citus_move_shard_placement(%s, '127.0.0.1', %s, '127.0.0.1', %s)"
         ports = """SELECT nodeport FROM citus_shards WHERE shardid = %s UNION ALL
                    SELECT nodeport FROM pg_dist_placement JOIN pg_dist_node USING (groupid)
@@ -295,7 +295,7 @@ class TestShardRebalancing:
             expected = sorted([(held[0],), (held[2],), (target,)] * 2)
             assert rows(db, ports, shard, shard) == expected
 
-    def test_shard_sizes(self, steady_cluster, db):
+    def test_shard_sizes(self, four_nodes, db):
         of_entries = "SELECT shardid FROM pg_dist_shard WHERE logicalrelid = 'entries'::regclass"
         shards = [shard for (shard,) in rows(db, of_entries)]
         totals = [0]
@@ -312,7 +312,7 @@ class TestShardRebalancing:
             for namespace in names:
                 fill_namespace(db, namespace, 100)
             wait_until(
-                steady_cluster.nodes[0],
+                four_nodes.nodes[0],
                 "the sizes have grown, and agree",
                 lambda count=count: has_grown() and len(totals) == count,
             )
@@ -362,7 +362,7 @@ class TestDistributedTransactions:
         assert books.sums_read
 
     @pytest.mark.usefixtures("filled")
-    def test_distributed_transaction_rollback(self, steady_cluster, sessions):
+    def test_distributed_transaction_rollback(self, four_nodes, sessions):
         db, other, *_ = sessions
         fails_on_one_shard = "UPDATE entries SET amount = (namespace <> 'tenant-7')::int - 1"
         with pytest.raises(errors.CheckViolation):
@@ -379,14 +379,14 @@ class TestDistributedTransactions:
         db.execute("DELETE FROM entries WHERE id = 1; ROLLBACK TO kept; COMMIT")
         assert rows(other, ALL) == sorted(it for it in ENTRIES if it[1] != 0)
         assert other.execute("SELECT FROM entries FOR UPDATE NOWAIT").rowcount == 2 * len(PLANS)
-        wait_resolved(steady_cluster.nodes)
+        wait_resolved(four_nodes.nodes)
 
 
 class TestCitusPerformance:
     @pytest.mark.slow
     @pytest.mark.own_nodes
     @pytest.mark.usefixtures("filled")
-    def test_parallel_query_execution(self, steady_cluster, db, record_property):
+    def test_parallel_query_execution(self, four_nodes, db, record_property):
         aggregate = """SELECT count(*), count(DISTINCT namespace), sum(amount), min(amount),
                        max(amount) FROM entries"""
         amounts = [amount for *_, amount in ENTRIES]
@@ -394,10 +394,10 @@ class TestCitusPerformance:
         found = rows(db, aggregate)
         record_property("aggregate_s", time.monotonic() - began)
         assert found == [(len(amounts), len(PLANS), sum(amounts), min(amounts), max(amounts))]
-        wait_spread(steady_cluster)
+        wait_spread(four_nodes)
         [step] = placements(db, aggregate, analyze=True)
         nodes = step["Nodes"]
-        assert (step["Task Count"], len(nodes)) == (32, len(steady_cluster.nodes))
+        assert (step["Task Count"], len(nodes)) == (32, len(four_nodes.nodes))
         last_start = max(node["Actual Start Time"] for node in nodes)
         assert last_start < min(node["Actual End Time"] for node in nodes)
 

@@ -50,15 +50,9 @@ ALREADY_COMMITTED = "PH010"
 
 
 @pytest.fixture
-def shared_cluster(sharding_cluster: Cluster) -> Cluster:
-    """Make `steady_cluster` the cluster that has shards."""
-    return sharding_cluster
-
-
-@pytest.fixture
-def gateways(steady_cluster: Cluster) -> Iterator[list[Database]]:
+def gateways(sharding_cluster: Cluster) -> Iterator[list[Database]]:
     """Give a fresh database with an empty distributed table through each node."""
-    nodes = three_of(steady_cluster)
+    nodes = three_of(sharding_cluster)
     with fresh_database(nodes[0].pg.port, host=nodes[0].pg.host) as made:
         with made.connect() as db:
             db.execute("CREATE TABLE items (k int PRIMARY KEY, v int)")
@@ -99,7 +93,7 @@ class TestConnectionManagement:
             assert db.execute("SELECT '[1,2]'::ruvector <-> '[4,6]'").fetchone() == (5,)
 
     def test_connection_pool_capacity(
-        self, steady_cluster: Cluster, gateways: list[Database]
+        self, sharding_cluster: Cluster, gateways: list[Database]
     ) -> None:
         with (
             ThreadPoolExecutor(1) as thread,
@@ -116,7 +110,7 @@ class TestConnectionManagement:
                 assert len(pids) == 40
                 waiting = thread.submit(one_more)
                 wait_until(
-                    steady_cluster.nodes[0],
+                    sharding_cluster.nodes[0],
                     "the 41st waits",
                     lambda: pool.get_stats()["requests_waiting"] == 1,
                 )
@@ -256,17 +250,17 @@ class TestDataDistribution:
 
     @pytest.mark.own_nodes
     def test_rows_reach_all_nodes(
-        self, steady_cluster: Cluster, sessions: list[Connection]
+        self, sharding_cluster: Cluster, sessions: list[Connection]
     ) -> None:
         db = sessions[0]
         db.execute("INSERT INTO items SELECT k, 0 FROM generate_series(1, 10000) k")
-        wait_spread(steady_cluster)
+        wait_spread(sharding_cluster)
         leaders = dict(db.execute("SELECT shardid, leader FROM phantom_shards").fetchall())
         led: Counter[str] = Counter()
         for shard, rows in rows_by_shard(db, "items", "k").items():
             led[leaders[shard]] += rows
         assert led.total() == 10_000
-        assert all(2_000 <= led[node.name] <= 4_700 for node in steady_cluster.nodes), led
+        assert all(2_000 <= led[node.name] <= 4_700 for node in sharding_cluster.nodes), led
 
 
 class TestTransactionManagement:

@@ -116,11 +116,11 @@ def test_asyncpg_is_called_back(database: Database) -> None:
     assert database.by_asyncpg(listen) == "ready"
 
 
-def test_every_node_receives_from_every_node_in_order(steady_cluster: Cluster) -> None:
-    listeners = [session(node) for node in steady_cluster.nodes]
+def test_every_node_receives_from_every_node_in_order(shared_cluster: Cluster) -> None:
+    listeners = [session(node) for node in shared_cluster.nodes]
     for listener in listeners:
         listener.execute('LISTEN jobs; LISTEN "end"')
-    for node in steady_cluster.nodes:
+    for node in shared_cluster.nodes:
         sent = [f"{node.name} {n}" for n in range(20)]
         with session(node) as sender:
             for payload in sent:

@@ -25,12 +25,6 @@ ENDLESS = "SELECT count(*) FROM events, generate_series(1, 10000000000 + id) n W
 SUM = "SELECT sum(amount) FROM events"
 
 
-@pytest.fixture
-def shared_cluster(sharding_cluster):
-    """Make `steady_cluster` the cluster that has shards."""
-    return sharding_cluster
-
-
 @pytest.fixture(scope="module")
 def database(sharding_cluster):
     with fresh_database(sharding_cluster.nodes[0].pg.port, "planned") as made:
@@ -40,8 +34,8 @@ def database(sharding_cluster):
 
 
 @pytest.fixture
-def db(steady_cluster, database):
-    wait_spread(steady_cluster)
+def db(sharding_cluster, database):
+    wait_spread(sharding_cluster)
     with closing(database.connect()) as opened:
         yield opened
 
@@ -115,8 +109,8 @@ def test_explain_runs_nothing_and_says_why_a_query_spans(db):
     assert (step["Strategy"], step["Reason"]) == ("spanning", "phantom.pushdown is off")
 
 
-def test_a_repeated_statement_is_planned_once(steady_cluster, db):
-    gateway, sql = steady_cluster.nodes[0], "SELECT min(amount) + 1 FROM events WHERE tenant = %s"
+def test_a_repeated_statement_is_planned_once(sharding_cluster, db):
+    gateway, sql = sharding_cluster.nodes[0], "SELECT min(amount) + 1 FROM events WHERE tenant = %s"
     before = metric(gateway, "phantomdb_query_plans_total")
     for tenant in range(1, 21):
         assert db.execute(sql, [tenant]).fetchone() == (tenant + 1,)
@@ -171,8 +165,8 @@ def test_a_result_larger_than_the_credit_arrives_whole(db):
 
 
 @pytest.mark.parametrize("how", ["cancel", "timeout", "disconnect"])
-def test_an_abandoned_query_stops_on_every_node(steady_cluster, db, database, how):
-    gateway, ended = steady_cluster.nodes[0], []
+def test_an_abandoned_query_stops_on_every_node(sharding_cluster, db, database, how):
+    gateway, ended = sharding_cluster.nodes[0], []
 
     def run():
         try:
@@ -184,7 +178,7 @@ def test_an_abandoned_query_stops_on_every_node(steady_cluster, db, database, ho
     pid, thread = db.info.backend_pid, threading.Thread(target=run)
     thread.start()
     if how != "timeout":
-        wait_until(gateway, "both peers work", lambda: fragments_running(steady_cluster) == 2)
+        wait_until(gateway, "both peers work", lambda: fragments_running(sharding_cluster) == 2)
         with database.connect() as other:
             function = "pg_cancel_backend" if how == "cancel" else "pg_terminate_backend"
             other.execute(f"SELECT {function}({pid})")
@@ -192,8 +186,8 @@ def test_an_abandoned_query_stops_on_every_node(steady_cluster, db, database, ho
     assert ended == ["57P01" if how == "disconnect" else "57014"]
 
     def is_quiet():
-        held = [metric(node, "phantomdb_sql_memory_bytes") for node in steady_cluster.nodes]
-        return not fragments_running(steady_cluster) and not any(held)
+        held = [metric(node, "phantomdb_sql_memory_bytes") for node in sharding_cluster.nodes]
+        return not fragments_running(sharding_cluster) and not any(held)
 
     wait_until(gateway, "no fragment runs or holds memory", is_quiet)
 

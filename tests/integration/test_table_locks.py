@@ -24,10 +24,10 @@ Three = list[Connection]
 
 
 @pytest.fixture
-def three(steady_cluster: Cluster) -> Iterator[Three]:
+def three(shared_cluster: Cluster) -> Iterator[Three]:
     """Give a connection to a follower, one to the leader, and one to watch them."""
-    leader = leader_of(steady_cluster, ROWS_GROUP)
-    follower = next(node for node in steady_cluster.nodes if node is not leader)
+    leader = leader_of(shared_cluster, ROWS_GROUP)
+    follower = next(node for node in shared_cluster.nodes if node is not leader)
     with connections(follower, leader, leader) as opened:
         opened[0].execute("CREATE TABLE t (k int PRIMARY KEY, v int); CREATE SEQUENCE s")
         opened[0].execute("INSERT INTO t VALUES (1, 10)")

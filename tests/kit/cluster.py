@@ -141,12 +141,3 @@ def wait_caught_up(cluster: Cluster, node: NodeProcess, *, seconds: float = WAIT
         lambda: view.look(asked.admin, LOOK_S).lag(node.name) == 0,
         seconds=seconds,
     )
-
-
-def terms(cluster: Cluster) -> list[int]:
-    """Return the term of each group, once the first two have leaders."""
-    system, rows = (
-        view.ask(leader_of(cluster, group).admin, WAIT_S) for group in (SYSTEM_GROUP, ROWS_GROUP)
-    )
-    others = [group.term for group in rows.groups if group.id != SYSTEM_GROUP]
-    return [system.group(SYSTEM_GROUP).term, *others]

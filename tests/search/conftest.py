@@ -1,14 +1,12 @@
-"""One node, and one cluster with a loaded index, for all tests of search that harm neither."""
+"""Clients of the shared node and of the shared cluster, and a loaded index on the cluster."""
 
 import pytest
-from kit.cluster import running_cluster
 from kit.search import client_of, corpus, load, wait_green
 
 
 @pytest.fixture(scope="session")
-def search_node(tmp_path_factory):
-    with running_cluster(tmp_path_factory.mktemp("search"), nodes=1, serves_search=True) as cluster:
-        yield cluster.nodes[0]
+def search_node(shared_node):
+    return shared_node
 
 
 @pytest.fixture(scope="session")

@@ -28,11 +28,12 @@ SELECT typname, oid, typarray, oid::regtype::text, typdelim FROM pg_type t WHERE
 
 SELECT typinput = 'pg_catalog.array_in'::regproc AS is_array, typtype, typname FROM pg_type WHERE oid IN (23, 1007) ORDER BY oid
 
-SELECT oid, nspname, pg_get_userbyid(nspowner) FROM pg_namespace WHERE nspname NOT LIKE 'pg%' AND nspname <> 'public' ORDER BY nspname
+# Other tests use the shared node's Redis and search listeners, which create schemas and roles.
+SELECT oid, nspname, pg_get_userbyid(nspowner) FROM pg_namespace WHERE nspname NOT LIKE 'pg%' AND nspname NOT IN ('public', 'kv', 'es') ORDER BY nspname
 
 SELECT datname, pg_get_userbyid(datdba), pg_encoding_to_char(encoding), datcollate, datctype, datlocprovider, datistemplate FROM pg_database WHERE datname = current_database()
 
-SELECT rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolconnlimit, rolvaliduntil, rolreplication, rolbypassrls, rolpassword FROM pg_roles WHERE rolname !~ '^pg_'
+SELECT rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolconnlimit, rolvaliduntil, rolreplication, rolbypassrls, rolpassword FROM pg_roles WHERE rolname !~ '^pg_' AND rolname NOT IN ('phantom_cache', 'phantom_scripts')
 
 SELECT usename, usesysid, usecreatedb, usesuper, passwd FROM pg_user
 
@@ -64,7 +65,7 @@ SELECT * FROM information_schema.key_column_usage WHERE table_name LIKE 'system%
 
 SELECT * FROM information_schema.constraint_column_usage WHERE table_name LIKE 'system%' ORDER BY table_name, column_name
 
-SELECT schema_name, default_character_set_name FROM information_schema.schemata WHERE schema_name NOT LIKE '%temp%' ORDER BY 1
+SELECT schema_name, default_character_set_name FROM information_schema.schemata WHERE schema_name NOT LIKE '%temp%' AND schema_name NOT IN ('kv', 'es') ORDER BY 1
 
 SELECT * FROM information_schema.information_schema_catalog_name
 

@@ -13,12 +13,6 @@ FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("PHANTOM_SEEDS", "20")))
 
 
-@pytest.fixture
-def shared_cluster(sharding_cluster):
-    """Make `steady_cluster` the cluster that has shards."""
-    return sharding_cluster
-
-
 def compare(cluster, seeds):
     """Fail with the shortest queries whose answers differ; return the strategies that were used."""
     used, wrong = Counter(), []
@@ -37,13 +31,13 @@ def compare(cluster, seeds):
     return used.keys()
 
 
-def test_planned_queries_have_the_answers_of_spanning_ones(steady_cluster):
-    assert "partial aggregate" in compare(steady_cluster, SEEDS[:1])
+def test_planned_queries_have_the_answers_of_spanning_ones(sharding_cluster):
+    assert "partial aggregate" in compare(sharding_cluster, SEEDS[:1])
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-def test_so_do_many_more_which_use_every_strategy(steady_cluster):
+def test_so_do_many_more_which_use_every_strategy(sharding_cluster):
     joins = {"colocated join", "reference join", "broadcast join"}
     cuts = {"partial aggregate", "whole groups", "whole partitions", "top-k", "distinct"}
-    assert compare(steady_cluster, SEEDS) >= joins | cuts | {"single shard", "gather rows"}
+    assert compare(sharding_cluster, SEEDS) >= joins | cuts | {"single shard", "gather rows"}
