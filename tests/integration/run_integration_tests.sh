@@ -9,7 +9,7 @@
 #   cache          the Redis protocol, and keys that are bound to tables
 #   search         Elasticsearch's API, on one node and on several
 #   distributed    the components one by one, and seven scenarios with faults
-#   performance    the measurements, at a small size; a missed target fails
+#   performance    the measurements at a small size, and each test with a target; a miss fails
 #   coverage [SUITE]   a suite (default: all) with coverage of the Python code, as HTML and XML
 #   report [SUITE]     a suite (default: all), and then its report
 #   help
@@ -55,9 +55,15 @@ cache) tests=("$cache") ;;
 search) tests=("${search[@]}") needs=(networks) ;;
 distributed) tests=("${distributed[@]}") needs=(networks) ;;
 performance)
-    tests=("$measurements" "$sharding"::TestCitusPerformance "$cache"::TestCachePerformance
+    tests=("$measurements"
+        "$ha"::TestReplicationLag::test_replication_lag_acceptable
+        "$ha"::TestFailoverScenarios::test_automatic_failover_on_primary_failure
+        tests/search/test_distributed_autodiscovery.py::TestDataNodeDiscoveryTiming
+        tests/search/test_distributed_failure.py::TestMasterFailover
+        "$sharding"::{TestCitusPerformance,TestShardDistribution::test_co_location_query_efficiency}
+        "$cache"::TestCachePerformance
         "$cluster"::{TestPerformance,TestDataDistribution::test_bulk_insert_performance} --targets)
-    needs=(postgres)
+    needs=(haproxy postgres)
     ;;
 *) say 31 "There is no suite $suite." && echo "$usage" >&2 && exit 2 ;;
 esac

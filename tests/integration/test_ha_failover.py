@@ -165,7 +165,8 @@ class TestReplicationLag:
         with writing(nodes[0].pg, has_keys=False, every_s=0.002) as writer:
             for _ in range(20):
                 writer.wait_for(250)
-                lags_ms += [it["lag_ms"] or 0 for it in get(nodes[0], "/cluster")["members"]]
+                lags_ms += [it["lag_ms"] for it in get(nodes[0], "/cluster")["members"]]
+        assert None not in lags_ms, f"the lag of a running member was unknown: {lags_ms}"
         record_property("lag_ms_max", max(lags_ms))
         missing = "SELECT sum(pg_current_wal_lsn() - replay_lsn) FROM pg_stat_replication"
         primary, *replicas = settled(nodes)

@@ -103,11 +103,23 @@ def verdicts(
     return found
 
 
+def _refuse_skip(report: pytest.CollectReport | pytest.TestReport, config: pytest.Config) -> None:
+    if report.skipped and config.getoption("no_skips"):
+        report.outcome, report.longrepr = "failed", f"the test was skipped: {report.longrepr}"
+        vars(report).pop("wasxfail", None)  # pytest does not count a failure that has it.
+
+
 @pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector):
+    report = yield
+    _refuse_skip(report, collector.config)
+    return report
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item):
     report = yield
-    if report.skipped and item.config.getoption("no_skips"):
-        report.outcome, report.longrepr = "failed", f"the test was skipped: {report.longrepr}"
+    _refuse_skip(report, item.config)
     if report.when == "call" and report.passed and item.config.getoption("targets"):
         figures = dict(item.user_properties)
         judged = verdicts(getattr(item, "originalname", item.name), figures)

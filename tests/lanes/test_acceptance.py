@@ -17,6 +17,8 @@ ROOT = Path(__file__).parents[2]
 SCRIPT = ROOT / "tests" / "integration" / "run_integration_tests.sh"
 PYTEST = [sys.executable, "-P", "-m", "pytest"]
 
+pytestmark = pytest.mark.slow
+
 
 def run(command, **variables):
     variables = os.environ | {"PYTEST_ADDOPTS": "", "PYTHON": sys.executable} | variables
@@ -51,14 +53,18 @@ def test_the_script_collects_every_name_of_the_suite(tmp_path):
     assert targets <= {it.split("::")[-1].partition("[")[0] for it in found}
 
 
-@pytest.mark.slow
+def test_the_performance_suite_enforces_every_target(tmp_path):
+    found = collected([SCRIPT, "performance"], PHANTOMDB_TEST_RESULTS=str(tmp_path))
+    assert not SUITE["targets"].keys() - {it.split("::")[-1].partition("[")[0] for it in found}
+    assert re.search(r"(?ms)^performance\)$[^;]* --targets\)$", SCRIPT.read_text())
+
+
 def test_the_benchmarks_of_the_suite_and_of_the_ratios_exist():
     found = collected([*PYTEST, "bench/suites"])
     assert not missing("bench/", found)
     assert {f"bench/suites/{it['test']}" for it in RATIOS.values()} <= found
 
 
-@pytest.mark.slow
 def test_the_other_suites_together_are_all(tmp_path):
     suites = re.findall(r"(?m)^  ([a-z]+)   +(?!a suite)\w", run([SCRIPT, "help"]).stdout)
     found = {it: collected([SCRIPT, it], PHANTOMDB_TEST_RESULTS=str(tmp_path)) for it in suites}
@@ -67,7 +73,6 @@ def test_the_other_suites_together_are_all(tmp_path):
     assert run([SCRIPT, "nonsense"]).returncode == 2
 
 
-@pytest.mark.slow
 def test_a_missed_target_and_a_skip_fail_and_are_reported(tmp_path):
     (tmp_path / "test_sample.py").write_text(
         "import pytest\n"
@@ -83,6 +88,25 @@ def test_a_missed_target_and_a_skip_fail_and_are_reported(tmp_path):
     assert "Scenarios: 2 failed, 1 passed" in report
     assert re.search(r"test_master_failover +\| pass +(\| [\d.]+ +){6}\| failover_s 1.5", report)
     assert "commands_per_s is 999.0; its target is at least 1000" in report
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "pytest.importorskip('no_such_module')",
+        "@pytest.mark.skipif(True, reason='none')\ndef test_marked(): pass",
+        "@pytest.mark.xfail\ndef test_expected(): assert False",
+    ],
+    ids=["module", "marker", "xfail"],
+)
+def test_any_kind_of_skip_fails_a_run_without_skips(tmp_path, source):
+    (tmp_path / "test_skips.py").write_text(f"import pytest\n{source}\n")
+    (tmp_path / "test_passes.py").write_text("def test_passes(): pass\n")
+    command = [*PYTEST, "-c", "pyproject.toml", tmp_path]
+    assert run(command).returncode == 0
+    refused = run([*command, "--no-skips"])
+    assert refused.returncode != 0
+    assert "the test was skipped" in refused.stdout
 
 
 def test_the_environment_names_a_cluster():
