@@ -81,8 +81,20 @@ summarize() {
     rm -f "$CI_STAGES" "$CI_STAGES.time"
 }
 
-# lane NAME [PYTEST ARGUMENTS..]: runs the tests that tests/kit/lanes.py assigns to a lane.
-lane() { .venv/bin/pytest --quiet --durations=15 -o testpaths="tests rust_core" --lane "$@"; }
+# run_tests NAME [PYTEST ARGUMENTS..]: runs Python and Rust tests, and keeps their times under that name.
+run_tests() {
+    .venv/bin/pytest --quiet --durations=10 --cpu-times=10 --cpu-times-file="test-results/times-$1.csv" \
+        -o testpaths="tests rust_core" "${@:2}"
+}
 
-# Tests of real nodes spend much of their time waiting, so there are more workers than cores.
-parallel=(--numprocesses="$(($(nproc) < 7 ? $(nproc) + 2 : 8))" --dist=loadfile)
+# lane NAME [PYTEST ARGUMENTS..]: runs the tests that tests/kit/lanes.py assigns to a lane.
+lane() { run_tests "$1" --lane "$@"; }
+
+# Builds the crates' tests, and lists the programs so that no pytest worker has to ask cargo again.
+build_rust_tests() {
+    export PHANTOM_TEST_PROGRAMS="$cache/test-programs.json"
+    stage "build Rust tests" .venv/bin/python tests/kit/crates.py
+}
+
+# Quick tests of real nodes spend part of their time waiting, so there is a worker more than cores.
+parallel=(--numprocesses="$(($(nproc) < 8 ? $(nproc) + 1 : 8))" --dist=loadfile)

@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [release, slow, fault, seeds, mutants, conformance]
+        part: [release, slow, fault, timed, seeds, mutants, conformance]
     runs-on: ubuntu-latest
     timeout-minutes: 240
     container:
@@ -22,7 +22,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/prepare
-      - if: matrix.part == 'conformance'
+      - if: matrix.part == 'conformance' || matrix.part == 'slow'
         run: apt-get install -y --no-install-recommends maven openjdk-17-jdk-headless
       - if: matrix.part == 'conformance'
         uses: actions/setup-go@v5
@@ -45,5 +45,7 @@ jobs:
         if: always()
         with:
           name: ${{ matrix.part }}
-          path: ${{ matrix.part }}.xml
+          path: |
+            ${{ matrix.part }}.xml
+            test-results
           if-no-files-found: ignore

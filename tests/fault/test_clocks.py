@@ -90,7 +90,7 @@ def make_table(cluster: Cluster) -> None:
         settled(lambda: db.execute("CREATE TABLE rows (k int4 PRIMARY KEY)"))
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.timeout(300)
 def test_clocks_that_jump_for_a_while_end_no_leadership_and_no_statement(tmp_path: Path) -> None:
     trouble = Trouble(tmp_path, clocks=True)

@@ -25,7 +25,7 @@ from phantomdb.client.processes import COMMAND, NodeProcess
 from phantomdb.demo.sessions import Connection
 from phantomdb.node.world import RealWorld
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.timed
 
 WATCH_S = float(os.environ.get("PHANTOM_FAR_S", "6"))
 PG, PEER, ADMIN = 5432, 7400, 8008

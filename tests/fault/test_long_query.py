@@ -215,7 +215,7 @@ def some_follower(cluster: Cluster, leader: NodeProcess) -> NodeProcess:
     return next(node for node in cluster.nodes if node is not leader)
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.timeout(180 + 2 * JOIN_S)
 def test_nobody_waits_for_a_long_join_and_no_term_changes(cluster: Cluster) -> None:
     before = terms(cluster)
@@ -225,7 +225,7 @@ def test_nobody_waits_for_a_long_join_and_no_term_changes(cluster: Cluster) -> N
     assert terms(cluster) == before
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.timeout(180 + 2 * JOIN_S)
 def test_nobody_waits_for_long_joins_through_leader_and_follower(cluster: Cluster) -> None:
     before = terms(cluster)
@@ -237,7 +237,7 @@ def test_nobody_waits_for_long_joins_through_leader_and_follower(cluster: Cluste
     assert terms(cluster) == before
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("through", ["leader", "follower"])
 def test_a_long_join_ends_when_it_is_cancelled(cluster: Cluster, through: str) -> None:
@@ -280,7 +280,7 @@ def drain(node: NodeProcess, sql: str) -> int:
     return total
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("sql", [EVERYTHING, GROUPS, ORDER], ids=["everything", "groups", "order"])
 def test_nobody_waits_for_wide_results(cluster: Cluster, sql: str) -> None:

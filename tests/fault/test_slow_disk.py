@@ -84,7 +84,7 @@ def clients(nodes: Sequence[NodeProcess]) -> Iterator[list[int]]:
             future.result()
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.timeout(300)
 def test_where_every_sync_takes_half_a_second_the_leaders_stay_and_writes_go_on(
     tmp_path: Path,
@@ -105,7 +105,7 @@ def test_where_every_sync_takes_half_a_second_the_leaders_stay_and_writes_go_on(
         trouble.slow_syncs(["n1", "n2", "n3"], ms=0)
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.timeout(300)
 def test_a_cluster_whose_disks_are_slow_from_the_start_elects_and_keeps_its_leaders(
     tmp_path: Path,

@@ -16,7 +16,7 @@ from kit.gauges import metric
 
 from phantomdb.client.processes import NodeProcess
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.timed
 
 #: What a start takes beside what is waited for: Python, the log, an election.
 SLACK_S = 10.0

@@ -27,6 +27,8 @@ DRIVEN_BY_PYTHON = "clients_of_processes_are_told_the_truth"
 #: Cargo's arguments for each build, by the prefix of its programs' names. Selecting the whole
 #: workspace gives the crates the wheel's features, so they are compiled once for both.
 _BUILDS = {"": ["--workspace"], "loom-": ["--package=phantom_base", "--features=model"]}
+#: Names the file in which this module, run as a script, lists the programs for pytest's workers.
+_LIST_VARIABLE = "PHANTOM_TEST_PROGRAMS"
 
 
 @dataclass(frozen=True)
@@ -45,8 +47,16 @@ class Program:
 
 @cache
 def programs() -> dict[tuple[str, str], Program]:
-    """Build what is out of date, and return the programs by crate folder and name."""
-    found = {}
+    """Return the programs by crate folder and name, from the list of a script or a new build."""
+    listed = os.environ.get(_LIST_VARIABLE)
+    rows = json.loads(Path(listed).read_text()) if listed else _build()
+    found = {(Path(at).name, name): Program(name, Path(at), file) for name, at, file in rows}
+    return dict(sorted(found.items()))
+
+
+def _build() -> list[tuple[str, str, str]]:
+    """Build what is out of date, and return each program's name, crate folder and file."""
+    found = []
     for prefix, selection in _BUILDS.items():
         command = [ROOT / "ci" / "cargo", "test", "--locked", "--no-run", *selection]
         command += ["--message-format=json-render-diagnostics"]
@@ -55,8 +65,8 @@ def programs() -> dict[tuple[str, str], Program]:
             if artifact.get("executable") and artifact["profile"]["test"]:
                 target, directory = artifact["target"], Path(artifact["manifest_path"]).parent
                 name = prefix + ("lib" if target["kind"] == ["lib"] else target["name"])
-                found[directory.name, name] = Program(name, directory, artifact["executable"])
-    return dict(sorted(found.items()))
+                found.append((name, str(directory), artifact["executable"]))
+    return found
 
 
 class RustTest(pytest.Item):
@@ -108,4 +118,4 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> Crate | No
 
 
 if __name__ == "__main__":
-    programs()
+    Path(os.environ.get(_LIST_VARIABLE, os.devnull)).write_text(json.dumps(_build()))

@@ -4,21 +4,30 @@
 | ------- | -------------------------------------------------------- | ---------- |
 | tidy    | tests/tidy, except the files that import the package     | ci/check   |
 | unit    | tests/unit, and those files                              | ci/check   |
+| timed   | tests marked `timed`, which need the machine alone       | ci/nightly |
 | fault   | tests/fault                                              | ci/nightly |
 | slow    | tests marked `slow` elsewhere                            | ci/nightly |
 | default | all others, and tests marked `smoke` wherever they are   | ci/test    |
+
+It also refines xdist's `--dist=loadfile`. No worker ends up alone with a very long file, and the
+shared cluster starts as late as possible, because idle nodes take processor time too.
 """
 
 import re
+from collections import Counter
 from functools import cache
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).parents[2]
-LANES = ("tidy", "unit", "default", "slow", "fault")
+LANES = ("tidy", "unit", "default", "slow", "fault", "timed")
 #: A file that matches may load the extension, so it has to wait for the build.
 _USES_PACKAGE = re.compile(r"^(from|import) (phantomdb|kit)\b|phantomdb\._core", re.MULTILINE)
+#: The marker that can move a test into a lane from a file of another lane.
+_MARKERS = {"default": "mark.smoke", "slow": "mark.slow", "timed": "mark.timed"}
+#: These files hold hundreds of independent tests, which are handed to workers one by one.
+_SPREAD = ("rust_core/", "tests/sql/test_files.py::")
 
 
 @cache
@@ -35,6 +44,8 @@ def _lane_of(item: pytest.Item) -> str:
     lane = _lane_of_file(item.path)
     if item.get_closest_marker("smoke"):
         return "default"
+    if item.get_closest_marker("timed"):
+        return "timed"
     if item.get_closest_marker("slow") and lane != "fault":
         return "slow"
     return lane
@@ -47,12 +58,50 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Skip the files of other lanes where no marker can move a test into this one."""
     lane = config.getoption("lane")
-    if lane in (None, "default", "slow") or collection_path.is_dir():
+    if lane is None or collection_path.is_dir() or _lane_of_file(collection_path) == lane:
         return None
-    return _lane_of_file(collection_path) != lane or None
+    if collection_path.suffix != ".py":
+        return lane != "slow" or None  # Crates have default and slow tests.
+    return lane not in _MARKERS or _MARKERS[lane] not in collection_path.read_text() or None
 
 
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if lane := config.getoption("lane"):
         config.hook.pytest_deselected(items=[item for item in items if _lane_of(item) != lane])
         items[:] = [item for item in items if _lane_of(item) == lane]
+        items[:] = _in_order_of_nodes(items)
+
+
+def _in_order_of_nodes(items: list[pytest.Item]) -> list[pytest.Item]:
+    """Sort units of work: the crates first, and the users of the shared cluster last.
+
+    Within each stage long files come first, so that the workers finish together.
+    """
+    units = {item: unit_of_work(item.nodeid) for item in items}
+    sizes = Counter(units.values())
+    clustered = {units[it] for it in items if "shared_cluster" in getattr(it, "fixturenames", ())}
+
+    def rank(item: pytest.Item) -> tuple[bool, bool, int]:
+        unit = units[item]
+        return not unit.startswith("rust_core/"), unit in clustered, -sizes[unit]
+
+    return sorted(items, key=rank)
+
+
+def unit_of_work(nodeid: str) -> str:
+    """Return a name that is equal for all tests that must run on the same worker."""
+    return nodeid if nodeid.startswith(_SPREAD) else nodeid.partition("::")[0]
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log):
+    if config.getoption("dist") != "loadfile":
+        return None
+    from xdist.scheduler import LoadFileScheduling  # noqa: PLC0415 - xdist is optional
+
+    class Scheduling(LoadFileScheduling):
+        _split_scope = staticmethod(unit_of_work)
+
+    config.option.loadscopereorder = False  # It would undo `_in_order_of_nodes`.
+    return Scheduling(config, log)

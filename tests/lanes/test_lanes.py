@@ -14,7 +14,7 @@ from kit.crates import DRIVEN_BY_PYTHON
 ROOT = Path(__file__).parents[2]
 SCRIPTS = {name: (ROOT / "ci" / name).read_text() for name in ("check", "test", "nightly")}
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 
 @cache

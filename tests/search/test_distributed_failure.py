@@ -112,6 +112,7 @@ class TestErrorMessagesOnFailure:
 
 
 class TestQueryTimeoutWithFailedNodes:
+    @pytest.mark.timed
     def test_query_timeout_with_failed_nodes(self, four, record_property):
         asked, _, stalled, dead = four.nodes
         assert is_whole(asked, "single")
