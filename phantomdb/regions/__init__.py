@@ -7,9 +7,13 @@ is in the clusters, so it may be killed at any time.
 link        the loop of rounds, and what it does about errors
 setup       creates, resumes and removes a link
 apply       applies one round's changes to one cluster, in one transaction
+writes      the statements that lock and write a batch of rows
 resolution  decides what happens to one row; pure
 resolver    loads and calls the user's function that merges rows
 tables      inspects tables, and refuses those that cannot converge
+pairing     which tables and columns of the two clusters hold the same data
+recopy      merges the clusters' rows for --recopy
+history     a cluster's unsent writes, read across rewrites of its tables
 site        one cluster: its feed, its SQL session and its spool
 spool       the changes that the other cluster has not received yet
 store       the tables in `phantom_region`

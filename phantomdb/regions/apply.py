@@ -3,20 +3,22 @@
 Each batch of rows is locked first. Only then is the cluster's own feed read up to the present, so
 the link knows every local write that it might overwrite. An absent row cannot be locked: if it is
 inserted meanwhile, the link's insert fails, and the round runs again.
+
+The tables are locked against schema changes, and checked, before the first write. So no write meets
+a foreign key, or a column, that the link has not seen.
 """
 
-import json
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from phantomdb.base.errors import Conflict
-from phantomdb.regions import resolution, store
+from phantomdb.regions import resolution, store, writes
 from phantomdb.regions.resolution import Action, Change, Encoded, Resolver, Turn
 from phantomdb.regions.resolver import ResolverFailed, merge
 from phantomdb.regions.session import Session, SqlError
 from phantomdb.regions.site import Site
 from phantomdb.regions.store import Applied, ConflictRecord, Position
-from phantomdb.regions.tables import Table, quoted
+from phantomdb.regions.tables import Table
 
 #: A batch ends at this many rows or characters.
 BATCH_ROWS = 2_000
@@ -55,12 +57,16 @@ class Applier:
     on_progress: Callable[[int], None]
     #: Why the resolver has failed, for each conflict that the later write won instead.
     failures: list[str] = field(default_factory=list)
+    _locked: list[str] = field(default_factory=list)
 
     def run(self) -> Position:
         """Commit the round, and return the new position. Raises `PhantomError`."""
         sql, done = self.site.sql, 0
         with sql.transaction():
             store.advance(sql, self.position)
+            self._locked = self.source.spool.tables(self.position.remote_ts)
+            if self._locked:
+                self.site.lock(self._locked)
             for part, (table, changes) in enumerate(self._batches()):
                 self._apply(table, changes, part)
                 done += len(changes)
@@ -90,14 +96,18 @@ class Applier:
         site, name, turn = self.site, self.position.name, self._turn
         if self.position.round == 1:
             changes = [it for it in changes if not self._was_equal(table, it)]
-        current = _lock(site.sql, table, [it.key for it in changes])
+        current = writes.lock(site.sql, table, [it.key for it in changes])
         # A long run of new rows cannot overwrite anything, and need not read the feed each time.
         if current or part == 0 or any(it.before for it in changes):
             site.read(name)
+        if part == 0:
+            site.verify(self._locked)
         rows = []
         for change in changes:
             found, pending = current.get(change.key), site.spool.last(table.name, change.key)
             action = resolution.decide(change, found, pending, turn)
+            if action is Action.APPLY and self._is_contested(table, change):
+                action = Action.KEEP_REMOTE
             rows.append(_Row(change, found, pending, action, change.after))
         echoes = [it for it in rows if it.action in (Action.APPLY, Action.KEEP_REMOTE)]
         merges = [it for it in rows if it.action is Action.MERGE]
@@ -119,7 +129,11 @@ class Applier:
     def _was_equal(self, table: Table, change: Change) -> bool:
         """Whether both clusters had the same row when the link began. That is no conflict."""
         local = self.site.spool.last(table.name, change.key, self.position.local_ts)
-        return local is not None and local.after == change.after
+        return change.before is None and local is not None and local.after == change.after
+
+    def _is_contested(self, table: Table, change: Change) -> bool:
+        """Whether a new copy has chosen this row over a version that might have been right."""
+        return self.position.round == 1 and self.source.spool.is_contested(table.name, change.key)
 
     def _merge(self, table: Table, rows: Sequence[_Row]) -> None:
         """Write the resolver's rows. If it fails or its row is rejected, the later write wins."""
@@ -159,45 +173,27 @@ class Applier:
         return None
 
 
-def _matching(table: Table, keys: Sequence[Encoded]) -> tuple[str, list[list[str]]]:
-    """Return a condition for the rows with these keys, and its parameters."""
-    types = {it.name: it.type for it in table.columns}
-    columns = [list(it) for it in zip(*map(json.loads, keys), strict=True)]
-    if len(table.key) == 1:
-        return f"{quoted(table.key)} = ANY($1::text[]::{types[table.key[0]]}[])", columns
-    places = range(1, len(table.key) + 1)
-    arrays = ", ".join(f"${at}::text[]" for at in places)
-    casts = ", ".join(f"k{at}::{types[name]}" for at, name in zip(places, table.key, strict=True))
-    aliases = ", ".join(f"k{at}" for at in places)
-    return f"({quoted(table.key)}) IN (SELECT {casts} FROM unnest({arrays}) k({aliases}))", columns
-
-
-def _lock(sql: Session, table: Table, keys: Sequence[Encoded]) -> dict[Encoded, Encoded]:
-    """Lock the rows that exist, and return them by key."""
-    if not keys:
-        return {}
-    condition, parameters = _matching(table, keys)
-    query = f"SELECT {quoted(table.names)} FROM {table.name} WHERE {condition} FOR UPDATE"
-    places = [table.names.index(name) for name in table.key]
-    rows = sql.texts(query, *parameters)
-    return {json.dumps([row[at] for at in places]): json.dumps(row) for row in rows}
-
-
 def _write(sql: Session, table: Table, rows: Sequence[_Row]) -> None:
-    """Replace the rows with their results. Unlike UPDATE, COPY can set an identity column."""
-    _delete(sql, table, [it.remote.key for it in rows if it.current is not None])
-    # A row that stays absent is inserted and deleted, which locks its key.
-    absent = [it.remote for it in rows if it.current is None and it.result is None]
-    inserted = [*(it.result for it in rows), *(it.after for it in absent)]
-    if any(inserted):
-        sql.copy(f"{table.name} ({quoted(table.names)})", (json.loads(it) for it in inserted if it))
-    _delete(sql, table, [it.key for it in absent])
-
-
-def _delete(sql: Session, table: Table, keys: Sequence[Encoded]) -> None:
-    if keys:
-        condition, parameters = _matching(table, keys)
-        sql.run(f"DELETE FROM {table.name} WHERE {condition}", *parameters)
+    """Give the rows their results."""
+    updated, deleted, inserted, absent = [], [], [], []
+    for row in rows:
+        key = row.remote.key
+        if row.current and row.result and writes.can_update(table, row.current, row.result):
+            updated.append((key, row.result))
+            continue
+        # Nothing cascades from a row that is replaced: `Site.verify` has ruled out foreign keys.
+        if row.current:
+            deleted.append(key)
+        if row.result:
+            inserted.append(row.result)
+        elif row.current is None and row.remote.after:
+            # A row that stays absent is inserted and deleted, which locks its key.
+            inserted.append(row.remote.after)
+            absent.append(key)
+    writes.update(sql, table, updated)
+    writes.delete(sql, table, deleted)
+    writes.insert(sql, table, inserted)
+    writes.delete(sql, table, absent)
 
 
 def _record(table: Table, row: _Row) -> ConflictRecord:

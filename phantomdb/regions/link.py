@@ -21,14 +21,14 @@ from phantomdb.base.errors import (
     UsageError,
 )
 from phantomdb.client.view import Unreachable
-from phantomdb.feed import timestamp_ms
-from phantomdb.regions import reports, setup, store
+from phantomdb.feed import Gap, timestamp_ms
+from phantomdb.regions import pairing, recopy, reports, setup, store
 from phantomdb.regions.apply import Applier
 from phantomdb.regions.reports import Reporter
 from phantomdb.regions.resolution import Resolver
 from phantomdb.regions.session import SqlError
 from phantomdb.regions.site import RECOPY, Altered, NeedsCopy, Site
-from phantomdb.regions.store import Position
+from phantomdb.regions.store import Position, Recopy
 from phantomdb.regions.tables import TABLES_MAX
 
 #: The least time between the starts of two rounds.
@@ -81,22 +81,28 @@ class Link:
         self._state = ("", "")
         self._upkeep_at = self._progress_at = 0.0
 
-    def run(self, *, recopies: bool = False) -> None:
-        """Run until interrupted. Raises `PhantomError` if the link cannot start or go on."""
+    def run(self, *, recopies: bool = False, prefer: str = "") -> None:
+        """Run until interrupted. Raises `PhantomError` if the link cannot start or go on.
+
+        In a copy, `prefer` decides the rows that no history does: `this` is the first of the given
+        sites, `other` the second, and `later` the row with the later timestamp.
+        """
         try:
-            self._start(recopies=recopies)
+            if site := {"this": self._sites[0], "other": self._sites[1]}.get(prefer):
+                prefer = site.feed.cluster_id()
+            self._start(prefer, recopies=recopies)
             self._report_while(self._keep_running)
         finally:
             for site in self._sites:
                 site.close()
 
-    def _start(self, *, recopies: bool) -> None:
+    def _start(self, prefer: str, *, recopies: bool) -> None:
         self._sites = setup.in_order(self._sites)
         deadline = time.monotonic() + START_S
         while True:
             try:
                 self._tables = setup.inspect(self._sites, self._tables)
-                setup.begin(self._name, self._sites, self._runner, recopies=recopies)
+                setup.begin(self._name, self._sites, self._runner, recopies=recopies, prefer=prefer)
             except PhantomError as error:
                 # A failed connection may be a wrong address or password.
                 is_worth_waiting = _is_transient(error) and not error.sqlstate.startswith("08")
@@ -172,6 +178,8 @@ class Link:
         has_upkeep = time.monotonic() >= self._upkeep_at
         if has_upkeep:
             setup.inspect(self._sites, self._tables)
+            if stored := self._positions[0].pairing:
+                pairing.check(stored, self._sites)
         self._fill_spools()
         began, nows = time.monotonic(), [site.feed.now() for site in self._sites]
         for site, now in zip(self._sites, nows, strict=True):
@@ -212,6 +220,8 @@ class Link:
         return self._positions[1].remote_ts, self._positions[1].local_ts
 
     def _on_committed(self) -> None:
+        for site in self._sites:
+            site.is_paired = self._positions[0].pairing is not None
         for reporter, position in zip(self._reporters, self._positions, strict=True):
             reporter.rows, reporter.conflicts = position.row_count, position.conflict_count
         if self._positions[1].round:
@@ -219,12 +229,31 @@ class Link:
                 site.spool.trim(cursor)
 
     def _fill_spools(self) -> None:
+        if not self._positions[1].round and any(it.frontier is None for it in self._sites):
+            self._read_copy()
         for site, cursor in zip(self._sites, self._cursors(), strict=True):
-            if site.frontier is None and self._positions[1].round:
+            if site.frontier is None:
                 site.frontier = cursor
-            elif site.frontier is None:
-                self._set_state("copying", f"reading the tables of {site}")
-                site.read_state(cursor)
+
+    def _read_copy(self) -> None:
+        """Fill both spools with the rows that round 1 sends."""
+        for site in self._sites:
+            site.forget()
+        for site, cursor in zip(self._sites, self._cursors(), strict=True):
+            self._set_state("copying", f"reading the tables of {site}")
+            site.read_state(cursor)
+        if (plan := self._positions[1].recopy) is None:
+            return
+        self._set_state("copying", "comparing the rows of both clusters")
+        try:
+            recopy.merge(self._name, self._sites, self._cursors(), Recopy.decode(plan))
+        except Gap as gap:
+            # Both halves of round 1 must decide alike, so the copy begins anew.
+            self._set_state("copying", f"the last common state is lost: {gap.message}")
+            self._load()
+            setup.copy(self._name, self._sites, self._runner, "", has_history=False)
+            self._load()
+            self._read_copy()
 
     def _windows(self, nows: Sequence[int]) -> tuple[Sequence[int], bool]:
         """Return where the round's windows end, and whether that leaves a backlog."""
@@ -249,6 +278,7 @@ class Link:
             new = replace(
                 old, round=number, local_ts=uptos[own], remote_ts=uptos[other], merges=merges
             )
+            new = replace(new, pairing=pairing.describe(self._sites))
             progress = self._copy_progress(site, source, new) if number == 1 else lambda _: None
             applier = Applier(site, source, new, own == 0, self._resolver, progress)
             self._positions[own] = applier.run()

@@ -1,16 +1,18 @@
 """Creates, resumes and removes a link.
 
 The second cluster's row of `links` is written before the first's. So a link whose creation was
-interrupted has only that row, at round 0, and is created again.
+interrupted has that row at round 0, without its counterpart, and is created again. A new copy
+carries the former position along, until both clusters have committed round 1.
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.client.admin import Absent
-from phantomdb.regions import reports, store, tables
+from phantomdb.regions import pairing, reports, store, tables
 from phantomdb.regions.site import RECOPY, NeedsCopy, Site
-from phantomdb.regions.store import Position
+from phantomdb.regions.store import LATER, Position, Recopy
 
 
 def inspect(sites: Sequence[Site], names: Sequence[str]) -> list[str]:
@@ -22,8 +24,13 @@ def inspect(sites: Sequence[Site], names: Sequence[str]) -> list[str]:
     return sorted(first.tables)
 
 
-def begin(name: str, sites: Sequence[Site], runner: str, *, recopies: bool) -> None:
-    """Create the link or take it over, after `inspect`. Raises `Refused`."""
+def begin(
+    name: str, sites: Sequence[Site], runner: str, *, recopies: bool, prefer: str = ""
+) -> None:
+    """Create the link or take it over, after `inspect`. Raises `Refused`.
+
+    `prefer` is as in `Recopy`, and applies only to a copy.
+    """
     names, ids = sorted(sites[0].tables), [site.feed.cluster_id() for site in sites]
     for site in sites:
         store.create(site.sql)
@@ -34,8 +41,10 @@ def begin(name: str, sites: Sequence[Site], runner: str, *, recopies: bool) -> N
                 hint = f"Remove that link with `phantomdb region unlink {other.name}`."
                 raise Refused(f"{shared[0]} at {site} belongs to link {other.name}", hint=hint)
     first, second = (links.get(name) for links in known)
-    if recopies or (first is None and (second is None or second.round == 0)):
-        _create(name, sites, ids, runner)
+    is_unborn = first is None and (second is None or second.round == 0)
+    is_recopying = second is not None and second.round == 0 and second.recopy is not None
+    if recopies or is_unborn or (is_recopying and (prefer or not _is_same_round(first, second))):
+        copy(name, sites, runner, prefer)
         return
     for site, position, clusters in zip(sites, (first, second), (ids, ids[::-1]), strict=True):
         if position is None:
@@ -54,14 +63,51 @@ def begin(name: str, sites: Sequence[Site], runner: str, *, recopies: bool) -> N
         store.take_over(site.sql, name, runner)
 
 
-def _create(name: str, sites: Sequence[Site], ids: Sequence[str], runner: str) -> None:
+def copy(
+    name: str, sites: Sequence[Site], runner: str, prefer: str, *, has_history: bool = True
+) -> None:
+    """Put the link at round 0 of a new copy."""
     # No round of an earlier process may commit after the timestamps of the copy.
     for site in sites:
-        store.delete(site.sql, name)
-    names, held = sorted(sites[0].tables), [site.hold(name) for site in sites]
+        store.take_over(site.sql, name, runner)
+    names, ids = sorted(sites[0].tables), [site.feed.cluster_id() for site in sites]
+    plan = _plan([store.positions(site.sql).get(name) for site in sites], ids)
+    plan = Recopy(plan.tables, plan.since if has_history else None, prefer or plan.prefer)
+    for site, since in zip(sites, plan.since or (None, None), strict=True):
+        site.hold(name, since)
+    nows = [site.feed.now() for site in sites]
+    recopy = plan.encode() if plan.tables or plan.prefer not in ("", LATER) else None
     for own, other in ((1, 0), (0, 1)):
-        position = Position(name, ids[own], ids[other], names, runner, 0, held[own], held[other])
+        position = Position(name, ids[own], ids[other], names, runner, 0, nows[own], nows[other])
+        position = replace(position, pairing=pairing.describe(sites), recopy=recopy)
         store.insert(sites[own].sql, position)
+
+
+def _plan(positions: Sequence[Position | None], ids: Sequence[str]) -> Recopy:
+    """Return what the former positions tell a new copy."""
+    first, second = (
+        it if it and [it.cluster, it.other_cluster] == list(clusters) else None
+        for it, clusters in zip(positions, (ids, ids[::-1]), strict=True)
+    )
+    if second and second.round == 0:
+        plan = Recopy.decode(second.recopy) if second.recopy else Recopy([], None, "")
+        if not (first and first.round == 1 and _is_same_round(first, second)):
+            return plan
+        # The first cluster has received the second's rows, and may have changed them since.
+        if plan.since:
+            return plan._replace(since=[plan.since[0], first.remote_ts])
+        return Recopy(second.tables, [first.local_ts, first.remote_ts], plan.prefer)
+    if first and second and first.round - second.round in (0, 1):
+        return Recopy(second.tables, [second.remote_ts, first.remote_ts], "")
+    return Recopy(sorted({table for it in positions if it for table in it.tables}), None, "")
+
+
+def _is_same_round(first: Position | None, second: Position | None) -> bool:
+    return bool(
+        first
+        and second
+        and (first.local_ts, first.remote_ts) == (second.remote_ts, second.local_ts)
+    )
 
 
 def in_order(sites: Sequence[Site]) -> list[Site]:

@@ -8,6 +8,7 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import Self
 
 from phantomdb.base.errors import Conflict, Refused
 from phantomdb.base.world import Address
@@ -22,12 +23,20 @@ from phantomdb.regions.tables import Table
 PATIENCE_S = 3.0
 #: A node that leaves a request unanswered for this long is passed over.
 REQUEST_S = 15.0
-RECOPY = "Run the link once with --recopy. Rows that only one cluster has are copied to the other."
+RECOPY = "Run the link once with --recopy, which merges the rows of both clusters."
 _HOLD_NAME_MAX = 128
 
 
 class NeedsCopy(Refused):
     """The link cannot go on from its position."""
+
+    @classmethod
+    def after_reset(cls, table: str, site: "Site") -> Self:
+        """Return the error for a table whose rows were replaced without changes of single rows."""
+        return cls(
+            f"{table} at {site} was truncated, rewritten or replaced by another table",
+            hint=f"Make the same change in the other cluster. {RECOPY}",
+        )
 
 
 class Altered(Conflict):
@@ -47,6 +56,11 @@ class Site:
         self.spool = Spool()
         #: The timestamp up to which the spool is complete; `None` if it has not been filled.
         self.frontier: int | None = None
+        #: Whether the link checks the columns' numbers itself, and needs no reset for their names.
+        self.is_paired = False
+        #: Each table's last schema change: as of the frontier, and as of its last `verify`.
+        self._altered_at: dict[str, int | None] = {}
+        self._verified_at: dict[str, int | None] = {}
 
     def __str__(self) -> str:
         """Return the admin address."""
@@ -81,10 +95,24 @@ class Site:
         self.tables = {it.name: it for it in found}
         return found
 
+    def lock(self, names: Sequence[str]) -> None:
+        """Keep schema changes of these tables waiting until the open transaction ends."""
+        self.sql.run(f"LOCK TABLE {', '.join(names)} IN ROW EXCLUSIVE MODE")
+
+    def verify(self, names: Sequence[str]) -> None:
+        """After `lock` and `read`, raise unless the tables are as they were inspected."""
+        for name in names:
+            altered = self._altered_at[name]
+            if altered is None or altered != self._verified_at.get(name):
+                if tables.inspect(self.sql, str(self), name) != self.tables[name]:
+                    raise Altered(f"{name} at {self} was altered")
+                self._verified_at[name] = altered
+
     def forget(self) -> None:
         """Empty the spool, so that it is filled again from the link's position."""
         self.spool.close()
         self.spool, self.frontier = Spool(), None
+        self._verified_at = {}
 
     def read_state(self, at: int) -> None:
         """Fill the empty spool with all rows as of a timestamp. Raises `NeedsCopy`."""
@@ -92,8 +120,7 @@ class Site:
             window = self.feed.window([*self.tables], None, at)
             if altered := self._altered(window):
                 raise NeedsCopy(f"{altered} at {self} was altered during the copy", hint=RECOPY)
-            self.spool.add(self._changes(window, ""))
-        self.frontier = at
+            self.spool.add(self.entries(window, ""))
 
     def read(self, link: str, upto: int | None = None) -> None:
         """Add the changes up to a timestamp, by default up to now. Raises `NeedsCopy`."""
@@ -101,20 +128,15 @@ class Site:
         if upto is not None and upto <= self.frontier:
             return
         with self._without_gap():
-            window = self.feed.window([*self.tables, store.APPLIED], self.frontier, upto)
+            names = [*self.tables, store.APPLIED]
+            window = self.feed.window(names, self.frontier, upto, by_number=self.is_paired)
             if reset := next((it.name for it in window.tables if it.is_reset), None):
-                raise NeedsCopy(
-                    f"{reset} at {self} was truncated, rewritten or created anew",
-                    hint=f"Make the same change in the other cluster. {RECOPY}",
-                )
+                raise NeedsCopy.after_reset(reset, self)
             if altered := self._altered(window):
                 raise Altered(f"{altered} at {self} was altered")
-            self.spool.add(self._changes(window, link))
-        while record := self.spool.pop(store.APPLIED):
-            applied = store.Applied(*json.loads(record.after or ""))
-            # This also drops a row that was inserted and deleted just before the link inserted it.
-            self.spool.discard(applied.table, applied.echoes, applied.upto, record.ts)
-            self.spool.add((applied.table, key, None, None, record.ts) for key in applied.deletions)
+            self.spool.add(self.entries(window, link))
+        remove_echoes(self.spool)
+        self._altered_at = {it.name: it.altered for it in window.tables}
         self.frontier = max(window.upto, self.frontier)
 
     @contextmanager
@@ -126,17 +148,32 @@ class Site:
             raise NeedsCopy(message, hint=RECOPY) from error
 
     def _altered(self, window: Window) -> str | None:
-        """Return a table whose columns are not those that were inspected."""
+        """Return a table that, or whose columns, are not those that were inspected."""
         for found, known in zip(window.tables, self.tables.values(), strict=False):
             columns = sorted((it.name, it.type_oid, it.typmod) for it in found.columns)
             if columns != [(it.name, it.type_oid, it.typmod) for it in known.columns]:
                 return known.name
+            numbers = {it.name: it.number for it in known.columns}
+            if found.oid != known.oid or any(
+                it.number not in (0, numbers[it.name]) for it in found.columns
+            ):
+                return known.name
         return None
 
-    def _changes(self, window: Window, link: str) -> Iterator[Entry]:
+    def entries(self, window: Window, link: str) -> Iterator[Entry]:
+        """Yield a window's changes of the inspected tables, and the link's records."""
         for change in window.changes():
             if table := self.tables.get(change.table):
                 before, after = table.encode(change.before), table.encode(change.after)
                 yield table.name, table.encode_key(change.key), before, after, change.ts
             elif change.after and change.key["link"] == link:
                 yield store.APPLIED, str(change.key["part"]), None, change.after["keys"], change.ts
+
+
+def remove_echoes(spool: Spool) -> None:
+    """Remove the link's records from a spool, with the changes that they name."""
+    while record := spool.pop(store.APPLIED):
+        applied = store.Applied(*json.loads(record.after or ""))
+        # This also drops a row that was inserted and deleted just before the link inserted it.
+        spool.discard(applied.table, applied.echoes, applied.upto, record.ts)
+        spool.add((applied.table, key, None, None, record.ts) for key in applied.deletions)

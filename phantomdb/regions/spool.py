@@ -16,6 +16,7 @@ _SCHEMA = """
     CREATE TABLE change (name TEXT, key TEXT, before TEXT, after TEXT, ts INTEGER);
     CREATE UNIQUE INDEX by_key ON change (name, key, ts);
     CREATE INDEX by_time ON change (ts);
+    CREATE TABLE contested (name TEXT, key TEXT, PRIMARY KEY (name, key));
 """
 _TS_MAX = 2**63 - 1
 
@@ -33,6 +34,19 @@ class Spool:
     def close(self) -> None:
         """Delete the changes and their file."""
         self._db.close()
+
+    def mark_contested(self, table: str, key: Encoded) -> None:
+        """Note that a copy's row replaces a version that must be kept as a conflict."""
+        self._db.execute("INSERT OR IGNORE INTO contested VALUES (?, ?)", (table, key))
+
+    def is_contested(self, table: str, key: Encoded) -> bool:
+        """Whether `mark_contested` has named a row."""
+        query = "SELECT 1 FROM contested WHERE name = ? AND key = ?"
+        return self._db.execute(query, (table, key)).fetchone() is not None
+
+    def removals(self) -> Iterator[tuple[str, Encoded, int]]:
+        """Yield the table, key and timestamp of each change that leaves no row."""
+        yield from self._db.execute("SELECT name, key, ts FROM change WHERE after IS NULL")
 
     def add(self, changes: Iterable[Entry]) -> None:
         """Add changes. Repeats are ignored, so a read that has failed can start over."""
@@ -59,6 +73,11 @@ class Spool:
         self._db.execute("DELETE FROM change WHERE ts <= ?", (upto,))
         self._db.commit()
 
+    def tables(self, upto: int) -> list[str]:
+        """Return the names of the tables with changes up to a timestamp."""
+        query = "SELECT DISTINCT name FROM change INDEXED BY by_time WHERE ts <= ? ORDER BY name"
+        return [name for (name,) in self._db.execute(query, (upto,))]
+
     def count(self, upto: int) -> int:
         """Count the changes up to a timestamp."""
         [(count,)] = self._db.execute("SELECT count(*) FROM change WHERE ts <= ?", (upto,))
@@ -80,7 +99,7 @@ class Spool:
         return Change(*found) if found else None
 
     def net_changes(self, upto: int) -> Iterator[tuple[str, Change]]:
-        """Yield each changed row once with its table's name, ordered by table."""
+        """Yield each changed row once with its table's name, ordered by table and key."""
         rows = self._db.execute(
             "SELECT * FROM change INDEXED BY by_time WHERE ts <= ? ORDER BY name, key, ts", (upto,)
         )

@@ -11,7 +11,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, fields
 from datetime import UTC, datetime
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self
 
 from phantomdb.base.errors import Conflict, Refused
 from phantomdb.feed import timestamp_ms
@@ -20,6 +20,8 @@ from phantomdb.regions.session import Session
 
 FORMAT = 1
 APPLIED = "phantom_region.applied"
+#: The preference for the row with the later timestamp.
+LATER = "later"
 #: A version in a conflict is cut to about this size, so that three of them fit in one row.
 VERSION_BYTES_MAX = 1 << 20
 
@@ -57,6 +59,11 @@ _TABLES = """
         format int NOT NULL
     )
 """
+#: Earlier releases neither read nor write these columns, so the format is the same.
+_NEW_COLUMNS = """
+    ALTER TABLE phantom_region.links
+    ADD COLUMN IF NOT EXISTS pairing text, ADD COLUMN IF NOT EXISTS recopy text
+"""
 _CONFLICT_COLUMNS = "link, table_name, key, kept, local, remote, merged, local_at, remote_at, error"
 
 Row = Mapping[str, str | None]
@@ -81,6 +88,31 @@ class Position:
     row_count: int = 0
     conflict_count: int = 0
     format: int = FORMAT
+    #: The result of `pairing.describe`; `None` until a release that knows it has run a round.
+    pairing: str | None = None
+    #: An encoded `Recopy`, unless round 1 lets the later row win.
+    recopy: str | None = None
+
+
+class Recopy(NamedTuple):
+    """How round 1 merges the two clusters' rows."""
+
+    #: The tables that were linked before.
+    tables: list[str]
+    #: For the first cluster and the second, up to where the other had received its changes.
+    since: list[int] | None
+    #: The id of the cluster that wins where the histories do not decide, `LATER`, or nothing.
+    prefer: str
+
+    def encode(self) -> str:
+        """Return it as JSON."""
+        return json.dumps(self._asdict())
+
+    @classmethod
+    def decode(cls, text: str) -> Self:
+        """Read it, ignoring fields that a newer release has added."""
+        stored = json.loads(text)
+        return cls(*(stored[name] for name in cls._fields))
 
 
 class Applied(NamedTuple):
@@ -120,9 +152,14 @@ def exists(sql: Session) -> bool:
 
 
 def create(sql: Session) -> None:
-    """Create the tables, unless they exist."""
+    """Create the tables, or add the columns that an earlier release's tables lack."""
     if not exists(sql):
         sql.run(_TABLES)
+    if not sql.run(
+        "SELECT 1 FROM pg_attribute"
+        " WHERE attrelid = 'phantom_region.links'::regclass AND attname = 'recopy'"
+    ):
+        sql.run(_NEW_COLUMNS)
 
 
 def positions(sql: Session) -> dict[str, Position]:
@@ -136,8 +173,10 @@ def positions(sql: Session) -> dict[str, Position]:
 
 
 def insert(sql: Session, position: Position) -> None:
-    """Add a link."""
-    sql.copy(f"phantom_region.links ({_POSITION})", [astuple(position)])
+    """Add a link, or replace its row."""
+    with sql.transaction():
+        sql.run("DELETE FROM phantom_region.links WHERE name = $1", position.name)
+        sql.copy(f"phantom_region.links ({_POSITION})", [astuple(position)])
 
 
 def delete(sql: Session, name: str) -> bool:
@@ -155,9 +194,10 @@ def take_over(sql: Session, name: str, runner: str) -> None:
 def advance(sql: Session, new: Position) -> None:
     """Store the next round, and lock the link's row. Raises `Conflict` if it is not the next."""
     found = sql.run(
-        "UPDATE phantom_region.links SET round = $3, local_ts = $4, remote_ts = $5, merges = $6"
-        " WHERE name = $1 AND runner = $2 AND round = $7 RETURNING round",
-        *(new.name, new.runner, new.round, new.local_ts, new.remote_ts, new.merges, new.round - 1),
+        "UPDATE phantom_region.links SET round = $3, local_ts = $4, remote_ts = $5, merges = $6,"
+        " pairing = $7 WHERE name = $1 AND runner = $2 AND round = $8 RETURNING round",
+        *(new.name, new.runner, new.round, new.local_ts, new.remote_ts, new.merges, new.pairing),
+        new.round - 1,
     )
     if not found:
         raise Conflict(f"the position of {new.name} has changed")

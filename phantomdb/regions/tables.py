@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import gcd
+from typing import Any
 
 from phantomdb.base.errors import Refused
 from phantomdb.regions.resolution import Encoded
@@ -18,6 +19,8 @@ from phantomdb.regions.session import Session
 TABLES_MAX = 100
 #: Types whose equal values can be written differently, such as 1.0 and 1.00.
 _AMBIGUOUS = re.compile(r"(numeric|real|double precision|bpchar|interval.*|jsonb?|vector.*)(\[\])?")
+#: These names alone mean a length of 1.
+_UNBOUNDED = {"character": "bpchar", "bit": "varbit"}
 _NEXTVAL = re.compile(r"nextval\('((?:[^']|'')+)'")
 _RELATION = """
     SELECT c.oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname), c.relkind::text, nspname
@@ -50,7 +53,7 @@ class CannotConverge(Refused):
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column. `type_oid` is local to its cluster."""
+    """A column. `type_oid` and `number` are local to its cluster."""
 
     name: str
     type: str
@@ -58,6 +61,17 @@ class Column:
     type_oid: int
     typmod: int
     is_generated: bool
+    number: int = 0
+    #: Whether it is GENERATED ALWAYS AS IDENTITY, which UPDATE cannot set.
+    is_always_identity: bool = False
+
+    @property
+    def unbounded_type(self) -> str:
+        """Its type without a length. A cast to the length would silently cut a longer value."""
+        if self.typmod < 0:
+            return self.type
+        name, brackets, _ = re.sub(r"\(.*\)", "", self.type).partition("[]")
+        return _UNBOUNDED.get(name, name) + brackets
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +105,7 @@ class Table:
     rules: frozenset[str] = field(compare=False)
     #: The sequences that fill columns of the key.
     sequences: Mapping[str, Series] = field(compare=False)
+    oid: int = 0
 
     @cached_property
     def stored(self) -> tuple[Column, ...]:
@@ -101,6 +116,12 @@ class Table:
     def names(self) -> tuple[str, ...]:
         """The names of the stored columns."""
         return tuple(it.name for it in self.stored)
+
+    @cached_property
+    def assignable(self) -> tuple[str, ...]:
+        """The names of the columns that an update of a row sets."""
+        own = (it for it in self.stored if not it.is_always_identity)
+        return tuple(it.name for it in own if it.name not in self.key)
 
     def encode(self, row: Mapping[str, str | None] | None) -> Encoded | None:
         """Encode a row of the change feed."""
@@ -140,12 +161,19 @@ def inspect(sql: Session, where: str, name: str) -> Table:
             sequences[column] = _series(sql, sequence)
         elif called := _NEXTVAL.search(default or ""):
             sequences[column] = _series(sql, called[1].replace("''", "'"))
-    columns = tuple(Column(*it[:6]) for it in sorted(attributes.values()))
+    columns = tuple(_column(*it) for it in sorted(attributes.values()))
     types = "{" + ",".join(str(it.type_oid) for it in columns) + "}"
     rules = {it[3] for it in constraints if it[0] == "c"}
     rules |= {f"the label {label}" for (label,) in sql.run(_LABELS, types)}
     key = tuple(attributes[it][0] for it in numbers)
-    return Table(name, columns, key, frozenset(rules), sequences)
+    return Table(name, columns, key, frozenset(rules), sequences, oid)
+
+
+def _column(*row: Any) -> Column:
+    name, type_name, is_required, type_oid, typmod, is_generated, number, identity, _ = row
+    return Column(
+        name, type_name, is_required, type_oid, typmod, is_generated, number, identity == "a"
+    )
 
 
 def _obstacles(

@@ -1,10 +1,11 @@
 """Linked clusters and clusters over regions, as tests see them."""
 
+import json
 import time
 from contextlib import ExitStack, closing, contextmanager
 from types import SimpleNamespace
 
-from kit.availability import get
+from kit.availability import command, get
 from kit.cluster import WAIT_S, session, wait_until
 from kit.far import Between, far_places
 from kit.steady import settled
@@ -132,3 +133,16 @@ def wait_leaders_in(cluster, region, asked):
         return {cluster.regions.get(group.leader) for group in groups} == {region}
 
     wait_until(asked, f"all leaders are in {region}", is_so, seconds=3 * WAIT_S)
+
+
+def conflicts(node, name):
+    listed = command(node, "region", "conflicts", "--link", name, "--json")
+    assert listed.returncode == 0, listed.stderr
+    return [json.loads(line) for line in listed.stdout.splitlines()]
+
+
+def refusal(link, *options):
+    """Run a link that must not start, and return its last two lines."""
+    link.start(*options)
+    assert link.process.wait(WAIT_S) in (2, 3)
+    return "\n".join(link.log.read_text().splitlines()[-2:])

@@ -11,35 +11,23 @@ import pytest
 from kit import resolvers
 from kit.availability import command, get
 from kit.certified import certified_cluster, made_certificates
-from kit.cluster import WAIT_S, running_cluster
-from kit.regions import linked, rows, run_sql, status, wait_equal, wait_for, wait_state
+from kit.cluster import WAIT_S
+from kit.regions import (
+    conflicts,
+    linked,
+    refusal,
+    rows,
+    run_sql,
+    status,
+    wait_equal,
+    wait_for,
+    wait_state,
+)
 
 from phantomdb.client.admin import Admin
 from phantomdb.client.processes import COMMAND
 
 RESOLVERS = resolvers.__file__
-
-
-@pytest.fixture(scope="module")
-def pair(tmp_path_factory):
-    with (
-        running_cluster(tmp_path_factory.mktemp("eu"), nodes=1) as eu,
-        running_cluster(tmp_path_factory.mktemp("us"), nodes=1) as us,
-    ):
-        yield eu.nodes[0], us.nodes[0]
-
-
-def conflicts(node, name):
-    listed = command(node, "region", "conflicts", "--link", name, "--json")
-    assert listed.returncode == 0, listed.stderr
-    return [json.loads(line) for line in listed.stdout.splitlines()]
-
-
-def refusal(link, *options):
-    """Run a link that must not start, and return its last two lines."""
-    link.start(*options)
-    assert link.process.wait(WAIT_S) in (2, 3)
-    return "\n".join(link.log.read_text().splitlines()[-2:])
 
 
 def test_a_link_copies_replicates_resumes_and_keeps_both_versions(pair, tmp_path):

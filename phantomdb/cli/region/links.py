@@ -129,8 +129,14 @@ def _sites(api: Remote, options: dict[str, Any]) -> list["Site"]:
     "--recopy",
     "recopies",
     is_flag=True,
-    help="Forget the link's position, and merge the tables anew. A row that was deleted in only "
-    "one cluster comes back.",
+    help="Merge the tables anew, as after a rewrite. Writes that had not been sent are kept. Rows "
+    "that were truncated in only one cluster come back.",
+)
+@click.option(
+    "--prefer",
+    type=click.Choice(["this", "other", "later"]),
+    help="In a copy, the version to keep where no history decides: that of --address, of --other, "
+    "or with the later timestamp.  [default: later in the first copy; --recopy stops and asks]",
 )
 @_both_clusters(is_required=True)
 def link(
@@ -140,6 +146,7 @@ def link(
     resolver: str | None,
     *,
     recopies: bool,
+    prefer: str | None,
     **options: object,
 ) -> None:
     """Copy tables between two clusters, then replicate both ways until stopped.
@@ -160,7 +167,7 @@ def link(
     signal.signal(signal.SIGTERM, terminate)
     merge = None if resolver is None else load(resolver)
     with suppress(_Terminated):
-        Link(name, sites, tables, merge, announce).run(recopies=recopies)
+        Link(name, sites, tables, merge, announce).run(recopies=recopies, prefer=prefer or "")
 
 
 @click.command(epilog="Example: phantomdb region unlink shop --address eu1:5434 --other us1:5434")
