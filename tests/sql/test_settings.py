@@ -1,12 +1,26 @@
-"""Every setting that PostgreSQL 15 has: known here, obeyed or refused by its name."""
+"""Every setting that PostgreSQL 15 has: known here, obeyed or refused by its name.
+
+A minor release of PostgreSQL may add settings. So the default lane compares those in
+`settings.txt`, and the nightly lane reports what the installed release has gained.
+"""
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from kit.frontend import Answer, Frontend
 
 from phantomdb.client.processes import NodeProcess
 
+#: The settings that we claim to know, with their words.
+CLAIMED = {
+    name: words
+    for line in Path(__file__).with_name("settings.txt").read_text().splitlines()[1:]
+    for name, *words in [line.split()]
+}
+#: The settings that a session can set to a word.
+WORDS = """SELECT name, array_to_string(enumvals, ' ') FROM pg_settings
+    WHERE vartype IN ('enum', 'bool') AND context IN ('user', 'superuser') ORDER BY name"""
 #: Settings that `pg_settings` leaves out.
 UNLISTED = ["default_with_oids", "is_superuser", "role", "seed", "session_authorization"]
 #: What PostgreSQL takes for yes and no, whatever the documented words of a setting are.
@@ -30,6 +44,10 @@ def is_named(answer: Answer, name: str) -> bool:
     return code(answer) == ABSENT and name.lower() in answer.error["M"].lower()
 
 
+def pairs(side: Frontend, sql: str) -> dict[str, str]:
+    return {name.decode(): (value or b"").decode() for name, value in side.query(sql).rows}
+
+
 @pytest.fixture
 def both(oracle: int, node: NodeProcess) -> Iterator[tuple[Frontend, Frontend]]:
     """Give a session of PostgreSQL and one of PhantomDB."""
@@ -39,8 +57,8 @@ def both(oracle: int, node: NodeProcess) -> Iterator[tuple[Frontend, Frontend]]:
 
 def test_each_setting_is_known(both: tuple[Frontend, Frontend]) -> None:
     wanted, found = both
-    listed = wanted.query("SELECT name, setting FROM pg_settings ORDER BY name")
-    own = {name.decode(): (value or b"").decode() for name, value in listed.rows if name}
+    listed = pairs(wanted, "SELECT name, setting FROM pg_settings ORDER BY name")
+    own = {name: value for name, value in listed.items() if name in CLAIMED}
     assert len(own) > 300
     wrong = []
     for name in [*own, *UNLISTED, "ssl_renegotiation_limit"]:
@@ -56,14 +74,11 @@ def test_each_setting_is_known(both: tuple[Frontend, Frontend]) -> None:
 
 def test_each_word_of_a_setting_is_known(both: tuple[Frontend, Frontend]) -> None:
     wanted, found = both
-    listed = wanted.query(
-        "SELECT name, array_to_string(enumvals, ' ') FROM pg_settings"
-        " WHERE vartype IN ('enum', 'bool') AND context IN ('user', 'superuser') ORDER BY name"
-    )
+    listed = {name: words for name, words in pairs(wanted, WORDS).items() if name in CLAIMED}
+    assert len(listed) > 80
     wrong = []
-    for raw, words in listed.rows:
-        name = (raw or b"").decode()
-        documented = (words or b"").decode().split()
+    for name, words in listed.items():
+        documented = [word for word in words.split() if word in CLAIMED[name]]
         for word in [
             *documented,
             *(word.upper() for word in documented),
@@ -82,6 +97,19 @@ def test_each_word_of_a_setting_is_known(both: tuple[Frontend, Frontend]) -> Non
         for side in both:
             side.query(f'RESET "{name}"')
     assert not wrong, "\n".join(wrong)
+
+
+@pytest.mark.slow
+def test_the_installed_postgresql_has_no_setting_that_we_do_not_claim(oracle: int) -> None:
+    with Frontend.connect(oracle) as peer:
+        names, words = pairs(peer, "SELECT name, '' FROM pg_settings"), pairs(peer, WORDS)
+    gained = [name for name in names if name not in CLAIMED] + [
+        f"{name} = {word}"
+        for name in words.keys() & CLAIMED.keys()
+        for word in words[name].split()
+        if word not in CLAIMED[name]
+    ]
+    assert not gained, "support or refuse these, and add them to settings.txt"
 
 
 #: What clients send, one text after the other.

@@ -284,7 +284,8 @@ const FOREIGN: &str = "
     autovacuum_work_mem backend_flush_after backtrace_functions bgwriter_delay bgwriter_flush_after
     bgwriter_lru_maxpages bgwriter_lru_multiplier block_size bonjour bonjour_name
     checkpoint_completion_target checkpoint_flush_after checkpoint_timeout checkpoint_warning
-    client_connection_check_interval cluster_name commit_delay commit_siblings compute_query_id
+    client_connection_check_interval cluster_name commit_delay commit_siblings
+    composite_type_mismatch compute_query_id
     config_file data_checksums data_directory data_directory_mode data_sync_retry db_user_namespace
     deadlock_timeout debug_assertions debug_discard_caches debug_pretty_print debug_print_parse
     debug_print_plan debug_print_rewritten default_statistics_target default_text_search_config
@@ -311,7 +312,7 @@ const FOREIGN: &str = "
     max_slot_wal_keep_size max_stack_depth max_standby_archive_delay max_standby_streaming_delay
     max_sync_workers_per_subscription max_wal_senders max_wal_size max_worker_processes
     min_dynamic_shared_memory min_parallel_index_scan_size min_parallel_table_scan_size min_wal_size
-    old_snapshot_threshold parallel_leader_participation port post_auth_delay
+    old_snapshot_threshold output_plugin_libraries parallel_leader_participation port post_auth_delay
     pre_auth_delay primary_conninfo primary_slot_name promote_trigger_file recovery_end_command
     recovery_init_sync_method recovery_min_apply_delay recovery_prefetch recovery_target
     recovery_target_action recovery_target_inclusive recovery_target_lsn recovery_target_name
