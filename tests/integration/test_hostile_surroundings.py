@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import running_cluster, session, wait_ready, wait_until
+from kit.descriptors import open_descriptors
 from kit.frontend import Frontend, query
 from kit.ledger import Clients, Ledger, check, prepare
 from kit.peers import Founding
@@ -130,8 +131,8 @@ def test_no_file_of_the_node_takes_the_place_of_a_standard_one(tmp_path: Path) -
     with lone_node(tmp_path, 'exec "$@" <&- >&- 2>&-', is_told=False) as node:
         with session(node) as db:
             db.execute("CREATE TABLE t (k int4 PRIMARY KEY)")
-        for number in range(3):
-            assert Path(f"/proc/{node.pid}/fd/{number}").readlink() == Path("/dev/null")
+        targets = open_descriptors(node.pid)
+        assert [targets[number] for number in range(3)] == ["/dev/null"] * 3
 
 
 #: A full disk, and a pipe whose reader has gone.

@@ -7,6 +7,7 @@ from pathlib import Path
 import psycopg
 import pytest
 from kit.cluster import running_cluster, session, wait_until
+from kit.descriptors import open_descriptors
 from kit.gauges import metric
 
 SQL_MEMORY_BYTES = 16 << 20
@@ -47,8 +48,7 @@ def digests(db, query):
 
 
 def spill_files(node):
-    descriptors = Path(f"/proc/{node.pid}/fd").iterdir()
-    paths = [path.resolve() for path in descriptors] + list(node.directory.iterdir())
+    paths = [*map(Path, open_descriptors(node.pid).values()), *node.directory.iterdir()]
     return [path for path in paths if path.name.startswith("spill-")]
 
 
@@ -78,6 +78,28 @@ def test_a_sort_that_spills_is_stable_and_explain_shows_its_disk_usage(small):
         plan = [line for (line,) in db.execute(f"EXPLAIN ANALYZE {query}")]
     assert found == [*range(2, 12001, 2), *range(1, 12001, 2)]
     assert sum("Disk Usage: " in line for line in plan) == 1, plan
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_distributed", [False, True])
+def test_the_tasks_of_a_parallel_query_spill_side_by_side(small, is_distributed):
+    queries = {
+        "SELECT count(*) FROM (SELECT FROM notes GROUP BY note HAVING count(*) = 1) s": 60_000,
+        "SELECT count(*) FROM (SELECT DISTINCT note FROM notes) s": 60_000,
+        "SELECT count(DISTINCT note) FROM notes": 60_000,
+        "SELECT count(*) FROM notes a JOIN notes b USING (note)": 60_000,
+        "SELECT max(n) FROM (SELECT length(note) n FROM notes ORDER BY note OFFSET 1) s": 640,
+    }
+    with session(small, statement_timeout_s=120) as db:
+        db.execute("DROP TABLE IF EXISTS notes; CREATE TABLE notes (k int PRIMARY KEY, note text)")
+        if is_distributed:
+            db.execute("SELECT create_distributed_table('notes', 'k', shard_count => 4)")
+        for start in range(0, 60_000, 5_000):
+            rows = f"generate_series({start + 1}, {start + 5_000}) i"
+            db.execute(f"INSERT INTO notes SELECT i, repeat(md5(i::text), 20) FROM {rows}")
+        for query, answer in queries.items():
+            assert db.execute(query).fetchall() == [(answer,)], query
+    wait_until_released(small)
 
 
 def test_an_error_removes_the_files(small):

@@ -1,12 +1,12 @@
 """Watches the memory and the descriptors of nodes between rounds, when their clients have left."""
 
-import os
 import statistics
 from collections import defaultdict
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
+
+from kit.descriptors import open_descriptors
 
 #: The fewest samples of one process that are judged.
 SAMPLES_MIN = 6
@@ -23,11 +23,10 @@ class Sample(NamedTuple):
 def sample_of(pid: int, data: Path) -> Sample:
     """Measure a process. Its live data files grow with the data, so they do not count."""
     status = Path(f"/proc/{pid}/status").read_text(encoding="ascii")
-    descriptors = 0
-    for link in Path(f"/proc/{pid}/fd").iterdir():
-        with suppress(FileNotFoundError):
-            target = os.readlink(link)  # noqa: PTH115 - a socket's is no path
-            descriptors += not target.startswith(f"{data}/") or target.endswith(" (deleted)")
+    descriptors = sum(
+        not target.startswith(f"{data}/") or target.endswith(" (deleted)")
+        for target in open_descriptors(pid).values()
+    )
     return Sample(int(status.partition("RssAnon:")[2].split()[0]) / 1_024, descriptors)
 
 
