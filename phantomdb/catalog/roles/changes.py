@@ -6,6 +6,8 @@ A change arrives with the roles that it names, all roles that those belong to, a
 - A membership is stored in the member. Changing one gives both roles a new version, so two
   concurrent changes cannot create a cycle.
 - Only superusers may create or alter superusers.
+- A member of `phantom_admin` can make a token for a superuser. So CREATEROLE alone may neither
+  create, alter or drop that role or its members, nor change who belongs to them.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -28,6 +30,8 @@ from phantomdb.catalog.roles.descriptor import Attribute, Membership, Role
 
 #: The role whose only, implicit, member is the database's owner.
 _DATABASE_OWNER = "pg_database_owner"
+#: The role whose members have all rights in the admin API.
+_ADMIN = "phantom_admin"
 #: The networks that a role may log in from. This is not a session setting.
 _LOGIN_FROM = "phantom.login_from"
 #: The first OID of a user-created role. Lower ones are built in.
@@ -101,6 +105,7 @@ class Roles:
         self._now: dict[int, Role | None] = {}
         self.by = self.find(by)
         self.session = self.find(session)
+        self._is_called_by_admin = self.by is not None and self.is_admin(self.by)
 
     def get(self, oid: int) -> Role | None:
         """Return a role with the changes so far."""
@@ -156,6 +161,21 @@ class Roles:
             seen.add(oid)
         return False
 
+    def is_admin(self, role: Role) -> bool:
+        """Return whether `role` is `phantom_admin`, or a direct or indirect member of it."""
+        admin = self.find(_ADMIN)
+        return admin is not None and self.is_member(role, admin)
+
+    def check_may_manage(self, role: Role, action: str) -> None:
+        """Raise `Denied` if `role` has the rights of `phantom_admin`, and the calling role not."""
+        if role.name != _ADMIN and not self.is_admin(role):
+            return
+        if not self.may(Attribute.SUPERUSER) and not self._is_called_by_admin:
+            raise Denied(
+                f'permission denied to {action} role "{role.name}"',
+                detail=f"Only superusers and members of {_ADMIN} may manage it and its members.",
+            )
+
     def decision(self, remarks: Sequence[Remark] = ()) -> Decision:
         """Return all changed roles, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
@@ -174,6 +194,7 @@ def _check_members(roles: Roles, role: Role) -> None:
     own = () if roles.by is None else roles.by.member_of
     if not any(it.role == role.oid and it.is_admin for it in own):
         roles.check(Attribute.CREATEROLE, f'must have admin option on role "{role.name}"')
+        roles.check_may_manage(role, "change the members of")
 
 
 def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Remark]:
@@ -251,7 +272,9 @@ class CreateRole:
         if roles.find(self.name) is not None:
             raise DuplicateObject(f'role "{self.name}" already exists')
         [oid] = numbers
-        roles.put(self.options.said_of(Role(oid, 0, self.name, Attribute(0))))
+        role = self.options.said_of(Role(oid, 0, self.name, Attribute(0)))
+        roles.check_may_manage(role, "create")
+        roles.put(role)
         remarks = self.options.remarks
         for other in self.member_of:
             remarks += _add(roles, other, [self.name], is_admin=False)
@@ -294,6 +317,7 @@ class AlterRole:
             roles.check(Attribute.SUPERUSER, "must be superuser to change bypassrls attribute")
         elif role != roles.by or not self.options.is_password_alone:
             roles.check(Attribute.CREATEROLE, "permission denied")
+        roles.check_may_manage(role, "alter")
         altered = self.options.said_of(role)
         if role.oid == FIRST_ROLE and not altered.has(Attribute.SUPERUSER):
             # No role might be left that could restore the attribute.
@@ -328,7 +352,10 @@ class RenameRole:
         if role.has(Attribute.SUPERUSER):
             roles.check(Attribute.SUPERUSER, "must be superuser to rename superusers")
         roles.check(Attribute.CREATEROLE, "permission denied to rename role")
-        roles.put(replace(role, name=self.new))
+        renamed = replace(role, name=self.new)
+        roles.check_may_manage(role, "rename")
+        roles.check_may_manage(renamed, "create")
+        roles.put(renamed)
         return roles.decision()
 
 
@@ -354,6 +381,7 @@ class SetRole:
             roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
         elif not is_own:
             roles.check(Attribute.CREATEROLE, "permission denied")
+        roles.check_may_manage(role, "alter")
         settings = {name: it for name, it in role.settings if self.setting or name == _LOGIN_FROM}
         if self.value is not None:
             settings[self.setting] = self.value
@@ -440,6 +468,7 @@ class DropRole:
                 raise InUse("session user cannot be dropped")
             if role.has(Attribute.SUPERUSER):
                 roles.check(Attribute.SUPERUSER, "must be superuser to drop superusers")
+            roles.check_may_manage(role, "drop")
             if role.oid < _FIRST_OID:
                 why = "because it is required by the database system"
                 raise StillDependedOn(f"cannot drop role {name} {why}")
