@@ -68,10 +68,15 @@ impl Memory {
     /// # Errors
     /// As `resize`, for a size that is not worth spilling or if there are no spill files.
     pub fn try_resize(&mut self, reservation: &mut Reservation, bytes: usize) -> Result<bool> {
-        if bytes > reservation.held && bytes > self.spare_beside(reservation.held) {
+        if bytes > reservation.held && bytes > self.bytes_before_spilling(reservation) {
             return Ok(false);
         }
         self.resize(reservation, bytes).map(|()| true)
+    }
+
+    /// The size to which a reservation can grow before its operator should spill.
+    pub fn bytes_before_spilling(&self, reservation: &Reservation) -> usize {
+        self.spare_beside(reservation.held).max(reservation.held)
     }
 
     /// The bytes that an operator which holds nothing could take without spilling.

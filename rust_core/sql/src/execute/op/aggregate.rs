@@ -219,13 +219,16 @@ impl HashAggregate {
 
     fn absorb(&mut self, batch: Batch, cx: &mut StepContext<'_>) -> Result<()> {
         let (mut batch, keys) = self.with_keys(batch, cx)?;
-        let groups = if self.overflow.is_some() {
-            let groups;
+        let mut groups = Vec::new();
+        if self.overflow.is_none() {
+            match self.groups_of(&keys, batch.rows(), cx.memory.bytes_before_spilling(&self.held)) {
+                Some(all) => groups = all,
+                None => self.overflow = Some(Partitions::new(self.level)),
+            }
+        }
+        if self.overflow.is_some() {
             (batch, groups) = self.spill_new_groups(batch, keys, cx)?;
-            groups
-        } else {
-            self.groups_of(&keys, batch.rows())
-        };
+        }
         if batch.rows() == 0 {
             return Ok(());
         }
@@ -313,9 +316,11 @@ impl HashAggregate {
     }
 
     /// The group of each row; new keys make new groups. Empty if there is one group only.
-    fn groups_of(&mut self, columns: &[Column], rows: usize) -> Vec<u32> {
+    ///
+    /// Stops with `None` once the keys exceed `bytes_max`: one batch of wide keys may not fit.
+    fn groups_of(&mut self, columns: &[Column], rows: usize, bytes_max: usize) -> Option<Vec<u32>> {
         if columns.is_empty() {
-            return Vec::new();
+            return Some(Vec::new());
         }
         let mut groups = Vec::with_capacity(rows);
         let mut key = Vec::with_capacity(64);
@@ -332,11 +337,14 @@ impl HashAggregate {
                     to.push_from(from, row);
                     self.key_bytes += value_bytes(from.value(row));
                 }
+                self.groups = self.table.len();
+                if self.table.size_bytes() + self.key_bytes > bytes_max {
+                    return None;
+                }
             }
             groups.push(group);
         }
-        self.groups = self.table.len();
-        groups
+        Some(groups)
     }
 
     fn emit(&mut self, rows: usize) -> Result<Batch> {

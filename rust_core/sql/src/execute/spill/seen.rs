@@ -39,24 +39,28 @@ impl SeenRows {
         memory: &mut Memory,
     ) -> Result<Vec<u32>> {
         let keys: Vec<&Column> = self.over.iter().filter_map(|at| columns.get(*at)).collect();
-        let (is_full, mut key) = (self.overflow.is_some(), Vec::with_capacity(32));
-        let is_new = |row: &usize| {
-            row_key(keys.iter().copied(), *row, &mut key);
-            if is_full { self.keys.find(&key).is_none() } else { self.keys.insert(&key).1 }
-        };
-        let new: Vec<u32> = selection.iter().filter(is_new).map(|row| row as u32).collect();
-        if let Some(overflow) = &mut self.overflow {
+        let bytes_max =
+            if self.may_spill { memory.bytes_before_spilling(&self.held) } else { usize::MAX };
+        let (mut first, mut spilled, mut key) = (Vec::new(), Vec::new(), Vec::with_capacity(32));
+        for row in selection.iter() {
+            row_key(keys.iter().copied(), row, &mut key);
+            if self.overflow.is_some() {
+                spilled.extend(self.keys.find(&key).is_none().then_some(row as u32));
+            } else if self.keys.insert(&key).1 {
+                first.push(row as u32);
+                // Checked for each key, since one batch of wide keys may not fit.
+                if self.keys.size_bytes() > bytes_max {
+                    let level = self.current.as_ref().map_or(0, |(_, level)| *level);
+                    self.overflow = Some(Partitions::new(level));
+                }
+            }
+        }
+        memory.resize(&mut self.held, self.keys.size_bytes())?;
+        if let Some(overflow) = self.overflow.as_mut().filter(|_| !spilled.is_empty()) {
             let keys: Vec<Column> = keys.into_iter().cloned().collect();
-            overflow.push((columns, &keys), new, memory)?;
-            return Ok(Vec::new());
+            overflow.push((columns, &keys), spilled, memory)?;
         }
-        let bytes = self.keys.size_bytes();
-        if self.may_spill && !memory.try_resize(&mut self.held, bytes)? {
-            let level = self.current.as_ref().map_or(0, |(_, level)| *level);
-            self.overflow = Some(Partitions::new(level));
-        }
-        memory.resize(&mut self.held, bytes)?;
-        Ok(new)
+        Ok(first)
     }
 
     /// The first rows among those that were spilled. The input must have ended.
