@@ -4,8 +4,10 @@ import threading
 from contextlib import ExitStack, nullcontext
 
 import pytest
+import redis
 from kit.cluster import leader_of, session, wait_until
-from kit.resp import Raw
+from kit.gauges import resident_mib
+from kit.resp import Raw, client
 
 pytestmark = pytest.mark.slow
 
@@ -89,3 +91,20 @@ def test_a_new_prefix_holds_on_all_nodes_once_it_is_committed(cache_cluster, raw
             waking.join()
         assert db.execute("SELECT count(*) FROM fresh").fetchone() == (4,)
         db.execute("DROP TABLE fresh")
+
+
+def test_reads_that_repeat_a_large_key_are_answered_in_bounded_parts(cache_cluster, raws):
+    value, repeats = b"x" * 3_000_000, 200
+    assert raws[0]("SET", "large", value) == "+OK"
+    # The shard's leader looks the key up, and the other nodes run a statement.
+    for node in cache_cluster.nodes:
+        before_mib = resident_mib(node)[1]
+        with client(node) as cache:
+            pipeline = cache.pipeline(transaction=False)
+            for _ in range(repeats):
+                pipeline.get("large")
+            assert pipeline.execute() == [value] * repeats
+            assert cache.mget(["large"] * 25) == [value] * 25
+            with pytest.raises(redis.ResponseError):
+                cache.mget(["large"] * repeats)
+        assert resident_mib(node)[1] - before_mib < 500

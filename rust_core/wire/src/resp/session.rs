@@ -331,7 +331,8 @@ impl RespSession {
         batch
     }
 
-    /// Replies to a batch whose statement has ended. Returns its commands if it failed without effect.
+    /// Replies to a batch whose statement has ended. Returns commands for the control plane if it
+    /// failed without effect, or if a reply is too large.
     fn finish_statement(&mut self, context: &mut Context<'_>) -> Option<Vec<Command>> {
         let (results, is_combined) = match &mut self.state {
             State::Running(_) => (context.store.take_result()?.results, false),
@@ -340,14 +341,24 @@ impl RespSession {
             }
             _ => return None,
         };
-        let (State::Running(batch) | State::Combined(batch, _)) =
+        let (State::Running(mut batch) | State::Combined(mut batch, _)) =
             std::mem::replace(&mut self.state, State::Ready)
         else {
             unreachable!("it was just matched")
         };
         match results {
             Ok(mut results) => {
-                batch.reply(results.pop().unwrap_or_default(), context, &mut self.out);
+                let mut result = results.pop().unwrap_or_default();
+                result.rows.sort_unstable();
+                // Reads that do not fit run again once the client has taken the earlier replies.
+                for command in batch.split_off_oversized(&result.rows).into_iter().rev() {
+                    self.queue_bytes += size_bytes(&command);
+                    self.queue.push_front(command);
+                }
+                if batch.is_empty() {
+                    return Some(self.pop().into_iter().collect());
+                }
+                batch.reply(&result, context, &mut self.out);
             }
             Err(error) if is_unknown(&error) && batch.is_write() => {
                 batch.fail(&mut self.out, |name| {

@@ -12,13 +12,16 @@ use phantom_types::functions::cache::{integer, key_id};
 
 use super::combiner::Write;
 use super::{Command, Entry, Mode, Shared, Store, Usage, reply};
-use crate::caller::{Parameter, Row, Rows};
+use crate::caller::{Parameter, RESULT_BYTES_MAX, Row, Rows};
 
 /// Longer keys and values go to the control plane, which knows the limits.
 const KEY_BYTES_MAX: usize = 1 << 10;
 const VALUE_BYTES_MAX: usize = 256 << 10;
 /// No further command joins a statement that writes this many bytes.
 pub const JOINED_BYTES_MAX: usize = 256 << 10;
+/// The most bytes of values that are copied into replies at once, counting each repetition of a key.
+/// A larger reply is left to the control plane, which has the request's budget.
+const REPLY_BYTES_MAX: usize = RESULT_BYTES_MAX;
 /// Longer times to live go to the control plane, which checks for overflow: about 35,000 years.
 const TTL_MS_MAX: i64 = 1 << 50;
 
@@ -38,6 +41,15 @@ pub enum Read {
     Exists,
     /// The time to live, in units of so many milliseconds.
     Ttl(i64),
+}
+
+impl Read {
+    /// The bytes of an entry's value that the reply holds.
+    fn value_bytes(self, entry: Option<&Entry<'_>>) -> usize {
+        let value =
+            entry.and_then(|it| it.string).filter(|_| matches!(self, Self::Get | Self::Many));
+        value.map_or(0, <[u8]>::len)
+    }
 }
 
 /// A command that the shortcut can answer.
@@ -236,11 +248,17 @@ impl Context<'_> {
 
     /// Answers a read without a statement, if the node can. Otherwise `out` is unchanged.
     pub fn read_at_once(&mut self, read: Read, command: &Command, out: &mut Vec<u8>) -> bool {
-        let (start, keys) = (out.len(), &command[1..]);
+        let (start, keys, mut bytes) = (out.len(), &command[1..], 0);
         let mut answer = Answer::begin(read, keys.len(), self.mode, out);
         for key in keys {
             let (id, hits) = (key_id(key), answer.hits);
-            if !self.store.look_up(self.mode, &id, &mut |entry| answer.add(entry, out)) {
+            let mut add = |entry: Option<Entry<'_>>| {
+                bytes += read.value_bytes(entry.as_ref());
+                if bytes <= REPLY_BYTES_MAX {
+                    answer.add(entry, out);
+                }
+            };
+            if !self.store.look_up(self.mode, &id, &mut add) || bytes > REPLY_BYTES_MAX {
                 out.truncate(start);
                 return false;
             }
@@ -391,15 +409,32 @@ impl Batch {
         store.start(role, shared.texts.get(shape, mode.database, keys), &parameters)
     }
 
-    /// Writes the commands' replies from the statement's result.
-    pub fn reply(&self, mut result: Rows, context: &mut Context<'_>, out: &mut Vec<u8>) {
+    /// Removes and returns the reads whose replies, after those before them, would be too large.
+    /// `rows` is the statement's result, sorted.
+    pub fn split_off_oversized(&mut self, rows: &[Row]) -> Vec<Command> {
+        let (mut ids, mut bytes) = (self.ids.iter(), 0);
+        let is_oversized = |(plain, command): &(Plain, Command)| {
+            let Plain::Read(read) = plain else { return false };
+            let entries = ids.by_ref().take(command.len() - 1).map(|id| find_entry(rows, id));
+            bytes += entries.map(|entry| read.value_bytes(entry.as_ref())).sum::<usize>();
+            bytes > REPLY_BYTES_MAX
+        };
+        let Some(at) = self.commands.iter().position(is_oversized) else { return Vec::new() };
+        self.commands.drain(at..).map(|(_, command)| command).collect()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.commands.is_empty()
+    }
+
+    /// Writes the commands' replies from the statement's result, whose rows are sorted.
+    pub fn reply(&self, result: &Rows, context: &mut Context<'_>, out: &mut Vec<u8>) {
         let is_resp3 = context.mode.is_resp3;
         context.shared.usage.commands.add(self.commands.len());
         if matches!(self.commands[0].0, Plain::Set { .. } | Plain::Add(_)) && result.count > 0 {
             context.shared.usage.bytes_written.add(self.size_bytes + 8 * self.ids.len());
             self.ids.iter().for_each(|id| context.touch(id));
         }
-        result.rows.sort_unstable();
         let mut ids = self.ids.iter();
         let first = result.rows.first().and_then(|row| row.first()?.as_deref());
         for (plain, command) in &self.commands {
@@ -408,11 +443,11 @@ impl Batch {
                 Plain::Read(read) => {
                     let mut answer = Answer::begin(*read, command.len() - 1, context.mode, out);
                     for id in ids.by_ref().take(command.len() - 1) {
-                        let at = result.rows.binary_search_by_key(&Some(id), |row| row[0].as_ref());
-                        if at.is_ok() {
+                        let entry = find_entry(&result.rows, id);
+                        if entry.is_some() {
                             context.note_use(*read, id);
                         }
-                        answer.add(at.ok().map(|at| entry_of(&result.rows[at])), out);
+                        answer.add(entry, out);
                     }
                     answer.end(&context.shared.usage, out);
                 }
@@ -443,9 +478,10 @@ impl Batch {
     }
 }
 
-/// Reads a row of the statement `Shape::Select`.
-fn entry_of(row: &Row) -> Entry<'_> {
+/// Finds a key among the sorted rows of the statement `Shape::Select`.
+fn find_entry<'a>(rows: &'a [Row], id: &[u8]) -> Option<Entry<'a>> {
+    let row = &rows[rows.binary_search_by_key(&Some(id), |row| row[0].as_deref()).ok()?];
     let is_string = row[1].as_deref() == Some(&[1]);
     let ttl_ms = row[3].as_deref().and_then(<[u8]>::first_chunk).map(|it| i64::from_be_bytes(*it));
-    Entry { string: is_string.then(|| row[2].as_deref().unwrap_or_default()), ttl_ms }
+    Some(Entry { string: is_string.then(|| row[2].as_deref().unwrap_or_default()), ttl_ms })
 }
