@@ -189,7 +189,7 @@ pub(crate) const CAST: Kernel = Kernel::typed(|ty, arguments, cx| {
     }
     let elements = match catalog::cast(from, to).map(|cast| cast.how) {
         Some(CastHow::Binary) => return Ok(made(whole.relabel(ty))),
-        Some(CastHow::Function(oid)) => converted(oid, whole.elements(), &[], cx)?,
+        Some(CastHow::Function(oid)) => converted(oid, whole.elements(), to, &[], cx)?,
         None => {
             let mut elements = Column::with_capacity(to, whole.len());
             let mut text = String::new();
@@ -218,17 +218,25 @@ pub(crate) const LIMIT: Kernel = Kernel::typed(|ty, arguments, cx| {
     };
     let (typmod, explicit) = (Int4::of(&arguments[1]), Bool::of(&arguments[2]));
     let options = [Datum::Int4(typmod), Datum::Bool(explicit)];
-    let elements = converted(oid, whole.elements(), &options, cx)?;
+    let elements = converted(oid, whole.elements(), element, &options, cx)?;
     Array::new(ty, whole.dimensions().to_vec(), elements.relabel(element)).map(made)
 });
 
-/// What a cast's procedure makes of each element; it takes as many of the options as it has places.
-fn converted(oid: u32, elements: &Column, options: &[Datum], cx: &EvalContext) -> Result<Column> {
+/// Applies a cast's procedure to each element, with as many of the options as it takes. Some
+/// procedures serve several target types, so the target is passed too.
+fn converted(
+    oid: u32,
+    elements: &Column,
+    to: TypeId,
+    options: &[Datum],
+    cx: &EvalContext,
+) -> Result<Column> {
     let procedure = catalog::procedure(oid).expect("a cast's procedure is there");
     let options = options.iter().take(procedure.args.len() - 1).map(Argument::Constant);
     let arguments: Vec<Argument<'_>> =
         std::iter::once(Argument::Column(elements)).chain(options).collect();
-    procedure.evaluate(&arguments, Selection::All(elements.len()), cx)
+    let returns = if to.is_registered() { to } else { procedure.ret };
+    procedure.evaluate_as(returns, &arguments, Selection::All(elements.len()), cx)
 }
 
 /// `array[i, ..]`
