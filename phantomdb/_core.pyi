@@ -41,6 +41,9 @@ def shard_of_text(text: str, count: int) -> int:
 def check_setting(name: str, value: str) -> str:
     """Return `value` in the setting's own unit. Raises `CoreError` if it is invalid."""
 
+def inject_panic(fail_point: str, skipped: int) -> None:
+    """For tests: make the core panic at a fail point, once it has been passed `skipped` times."""
+
 class CoreError(Exception):
     """An error from the core: `args` are (SQLSTATE, message)."""
 

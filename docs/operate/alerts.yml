@@ -116,6 +116,12 @@ groups:
         annotations:
           summary: "Statements at {{ $labels.instance }} keep running out of --sql-memory"
           runbook: runbooks.md#statements-run-out-of-memory
+      - alert: PhantomDBInternalErrors
+        expr: increase(phantomdb_contained_panics_total[30m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A bug has failed requests at {{ $labels.instance }}"
+          runbook: runbooks.md#a-statement-fails-with-an-internal-error
       - alert: PhantomDBBusy
         expr: phantomdb_usage_cpu_ratio > 0.9
         for: 15m

@@ -281,6 +281,15 @@ class SlowTurn:
 
 
 @dataclass(frozen=True, slots=True)
+class Panic:
+    """A bug has failed one request, in the kind of work that `boundary` names."""
+
+    boundary: str
+    location: str
+    message: str
+
+
+@dataclass(frozen=True, slots=True)
 class Ended:
     """The command submitted with `token` has completed; `outcome` is CBOR."""
 
@@ -344,6 +353,7 @@ Event = (
     | AcceptFailed
     | ClientsGone
     | SlowTurn
+    | Panic
     | RespEvent
     | SearchRequest
 )
@@ -378,6 +388,7 @@ _PLAIN: dict[str, Callable[..., Event | Reply]] = {
     "accept_failed": AcceptFailed,
     "clients_gone": ClientsGone,
     "slow_turn": SlowTurn,
+    "panic": Panic,
     "ended": Ended,
     "answer": Answered,
     "dial_failed": DialFailed,

@@ -39,6 +39,7 @@ from phantomdb.core.events import (
     MembersChanged,
     MemberTooFarBehind,
     NetworkChanged,
+    Panic,
     SearchRequest,
     SessionWants,
     ShardsAllocated,
@@ -89,6 +90,8 @@ class ListenerEvents:
                 self._stopping.clients_gone.set()
             case SlowTurn(ms, took):
                 logger.warning("a reactor iteration took %d ms: %s", ms, took)
+            case Panic(boundary, location, message):
+                logger.error("contained a panic in the %s, at %s: %s", boundary, location, message)
             case _:
                 raise AssertionError(f"{event} before there is a core")
 

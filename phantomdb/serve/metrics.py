@@ -66,6 +66,7 @@ _COUNTERS = {
     "sql_memory_refused": "Allocations refused with 53200 because --sql-memory was used up.",
     "spill_bytes_written": "Bytes that statements wrote to temporary files for lack of memory.",
     "statements": "Statements run for this node's sessions.",
+    "contained_panics": "Bugs that failed one request with XX000. Each is logged.",
     "slow_statements": "Statements that took at least --slow-statement-ms.",
     "barriers_by_lease": "Read barriers passed at once under a lease.",
     "barriers_by_round": "Read barriers that waited for a read-index round or for the leader.",

@@ -17,6 +17,7 @@ ALERTS = [
     ("phantomdb_search_partial_results_total", "0+1x20", "PhantomDBSearchPartial", "7+0x20"),
     ("phantomdb_resp_full", "1+0x20", "PhantomDBCacheFull", "0+0x19 1"),
     ("phantomdb_sql_memory_refused_total", "0+1x20", "PhantomDBSqlMemory", "0+0x8 1+0x11"),
+    ("phantomdb_contained_panics_total", "0+0x9 1+0x10", "PhantomDBInternalErrors", "3+0x20"),
     ("phantomdb_usage_cpu_ratio", "0.95+0x20", "PhantomDBBusy", "0.5+0x20"),
     ("phantomdb_scaling_paused_policies", "1+0x20", "PhantomDBScalingPaused", "0+0x20"),
     ("phantomdb_hold_age_seconds", "3000+60x20", "PhantomDBChangesUnread", "15+0x20"),

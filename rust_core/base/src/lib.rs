@@ -10,11 +10,13 @@
 pub mod bytes;
 mod collections;
 mod error;
+pub mod fuzz;
 mod histogram;
 mod hlc;
 mod ids;
 pub mod marks;
 pub mod mutants;
+pub mod panics;
 pub mod sync;
 mod waker;
 mod world;

@@ -31,12 +31,14 @@ compile_error!("a wheel is never built with mutants");
 fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     let entropy = module.py().import("os")?.call_method1("urandom", (32,))?;
     phantom_node::set_random_key(entropy.extract()?);
+    phantom_base::panics::enable();
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
     module.add("FEATURES", phantom_node::FEATURES)?;
     module.add("CoreError", module.py().get_type::<CoreError>())?;
     module.add("POSTGRES_VERSION", POSTGRES_VERSION)?;
     module.add_function(wrap_pyfunction!(is_password, module)?)?;
     module.add_function(wrap_pyfunction!(check_setting, module)?)?;
+    module.add_function(wrap_pyfunction!(inject_panic, module)?)?;
     module.add_function(wrap_pyfunction!(resp::kv_id, module)?)?;
     module.add_function(wrap_pyfunction!(shard_of_text, module)?)?;
     module.add_class::<resp::Resp>()?;
@@ -51,6 +53,11 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
 #[pyfunction]
 fn is_password(verifier: &str, password: &str) -> bool {
     Verifier::read(verifier).is_some_and(|verifier| verifier.is_of(password))
+}
+
+#[pyfunction]
+fn inject_panic(fail_point: &str, skipped: u64) {
+    phantom_base::panics::inject(fail_point, skipped);
 }
 
 #[pyfunction]

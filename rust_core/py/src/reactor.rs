@@ -104,6 +104,7 @@ fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
         Event::AcceptFailed(listener, why) => ("accept_failed", listener.0, why).into_pyobject(py),
         Event::ClientsGone => ("clients_gone",).into_pyobject(py),
         Event::SlowTurn(ms, took) => ("slow_turn", ms, took).into_pyobject(py),
+        Event::Panic(it) => ("panic", it.boundary, it.location, it.message).into_pyobject(py),
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::sync::{Condvar, Mutex};
-use phantom_base::{Clock, Error, Nanos, Random, Spawner, sqlstate};
+use phantom_base::{Clock, Error, Nanos, Random, Spawner, panics, sqlstate};
 use phantom_node::commit;
 use phantom_node::control;
 use phantom_node::core::NodeCore;
@@ -282,9 +282,6 @@ impl Thread {
             ready.clear();
             self.wait(sleep_ns, &mut ready)?;
             let inbox = self.take_inbox();
-            if let Some(patience) = inbox.stop {
-                return Ok(patience);
-            }
             if let Some(security) = inbox.security {
                 self.connections.secure(security);
             }
@@ -297,6 +294,10 @@ impl Thread {
             let now = self.world.clock.monotonic_ns();
             self.go_on_alone(now);
             let turn = self.connections.turn(&mut self.net, &ready, inbox.commands, now)?;
+            // Only now, since commands that were posted before the stop must take effect.
+            if let Some(patience) = inbox.stop {
+                return Ok(patience);
+            }
             let slow = self.count(turn.laps);
             let told = self.tell(now, turn.moved, slow);
             let due = self.pace.due_at().min(self.shared.events.lock().wakes_at());
@@ -372,6 +373,7 @@ impl Thread {
     fn tell(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
         let mut events = self.connections.take_events();
         events.extend(slow);
+        events.extend(panics::take_reports().into_iter().map(Event::Panic));
         // Events that come with every commit, Redis command, search or page say nothing of the status.
         let needs_status = |event: &Event| match event {
             Event::Core(event) => !commit::is_report(event),

@@ -111,6 +111,8 @@ pub enum Event {
     ClientsGone,
     /// A turn was slow: its duration in milliseconds, and a breakdown by phase.
     SlowTurn(u64, String),
+    /// A panic was contained, and has failed one request.
+    Panic(phantom_base::panics::Report),
 }
 
 /// A peer's identity, from its handshake message.

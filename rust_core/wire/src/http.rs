@@ -327,4 +327,37 @@ mod tests {
         );
         assert!(matches!(session.hear(true), Heard::Wrong(Response { status: 400, .. })));
     }
+
+    #[test]
+    fn fuzzed_requests_are_parsed_alike_however_they_are_split() {
+        let samples: &[&[u8]] = &[
+            b"PUT /a%20b?c=d&e HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}HEAD / HTTP/1.0\r\n\r\n",
+            b"POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n",
+            b"PUT / HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nConnection: close\r\nContent-Length: 1\r\n\r\n1",
+        ];
+        let requests = |input: &[u8], piece: usize| {
+            let (mut session, mut all) = (HttpSession::for_large_bodies(), Vec::new());
+            for part in input.chunks(piece) {
+                session.feed(part);
+                loop {
+                    match session.hear(false) {
+                        Heard::Nothing => break,
+                        Heard::Expectation => {}
+                        Heard::Wrong(_) => return all,
+                        Heard::Request(request) => {
+                            request.parameters().for_each(drop);
+                            all.push(request);
+                            if session.respond(&Response::json(200, "1".into())).1 {
+                                return all;
+                            }
+                        }
+                    }
+                }
+            }
+            all
+        };
+        phantom_base::fuzz::run(samples, |input| {
+            assert_eq!(requests(input, 3), requests(input, usize::MAX));
+        });
+    }
 }

@@ -4,7 +4,8 @@
 //! only nodes of its layer. A node is linked to only after its own lists are complete. On one thread a build is
 //! deterministic.
 
-use phantom_base::sync::{AtomicU32, AtomicUsize, Mutex, Ordering};
+use phantom_base::sync::{AtomicBool, AtomicU32, AtomicUsize, JobMutex, Ordering};
+use phantom_base::{Error, Result};
 
 use super::Options;
 use super::graph::{Graph, NONE, Near, Shape, Word};
@@ -21,10 +22,11 @@ pub struct Build {
     pub(super) values: Vec<f32>,
     links: Vec<AtomicU32>,
     /// A writer of a node's lists holds the lock with the node's number modulo `LOCKS`.
-    locks: Vec<Mutex<()>>,
+    locks: Vec<JobMutex<()>>,
     /// The numbers of nodes that steps have taken, and have inserted.
     taken: AtomicUsize,
     inserted: AtomicUsize,
+    has_failed: AtomicBool,
 }
 
 impl Build {
@@ -32,12 +34,13 @@ impl Build {
         let shape = Shape::new(values.len() / options.dimensions, options.links);
         Self {
             links: (0..shape.word_count()).map(|_| AtomicU32::new(NONE)).collect(),
-            locks: (0..LOCKS).map(|_| Mutex::new(())).collect(),
+            locks: (0..LOCKS).map(|_| JobMutex::new(())).collect(),
             options,
             shape,
             values,
             taken: AtomicUsize::new(0),
             inserted: AtomicUsize::new(0),
+            has_failed: AtomicBool::new(false),
         }
     }
 
@@ -58,9 +61,20 @@ impl Build {
         !nodes.is_empty()
     }
 
+    /// Records that a step has panicked, so that the graph will never be complete.
+    pub fn fail(&self) {
+        self.has_failed.store(true, Ordering::Relaxed);
+    }
+
     /// Whether all steps have ended.
-    pub(super) fn is_done(&self) -> bool {
-        self.inserted.load(Ordering::Acquire) == self.vector_count()
+    ///
+    /// # Errors
+    /// `XX000` after `fail`.
+    pub(super) fn is_done(&self) -> Result<bool> {
+        if self.has_failed.load(Ordering::Relaxed) {
+            return Err(Error::internal("a worker has failed to build a vector index"));
+        }
+        Ok(self.inserted.load(Ordering::Acquire) == self.vector_count())
     }
 
     /// The words of the finished graph's lists.

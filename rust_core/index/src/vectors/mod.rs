@@ -139,7 +139,8 @@ impl Format for Vectors {
             let build = Arc::new(Build::new(self.options, std::mem::take(&mut builder.values)));
             *self.begun.lock() = Some(Arc::downgrade(builder.graph.insert(build)));
         }
-        Ok(builder.graph.as_ref().is_none_or(|build| !build.step() && build.is_done()))
+        let Some(build) = &builder.graph else { return Ok(true) };
+        Ok(!build.step() && build.is_done()?)
     }
 
     fn overdue(&self, parts: &[Part<VectorBody>]) -> Option<Vec<Part<VectorBody>>> {

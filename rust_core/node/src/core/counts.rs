@@ -70,6 +70,7 @@ impl NodeCore {
             ("commit_outcomes", outcomes as u64),
             ("sessions", sessions as u64),
             ("statements", statements),
+            ("contained_panics", phantom_base::panics::count()),
             ("slow_statements", slow),
             ("transactions_by_commit", tally.commits),
             ("transactions_by_rollback", tally.rollbacks),

@@ -1,5 +1,6 @@
 //! Sending flows to leaders, and handling their replies.
 
+use phantom_base::panics::contain;
 use phantom_base::{Error, Nanos, NodeId, Result, Set, Term, Timestamp, sqlstate};
 use phantom_types::{Batch, Share, TypeId};
 
@@ -129,7 +130,7 @@ impl Flow {
             Rows::Remote { count, bytes } => {
                 let work = &self.fragment.work;
                 let types = self.types.get_or_insert_with(|| types_of(work));
-                columns::decode(types, count, &bytes)?
+                contain("input of values", || columns::decode(types, count, &bytes))?
             }
         };
         if self.is_write {

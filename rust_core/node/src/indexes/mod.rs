@@ -14,6 +14,7 @@ mod watcher;
 
 use std::path::{Path, PathBuf};
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Map, Nanos, Result, Set};
 use phantom_index::derived::{Files, Generation, Index, Replacement, remove_files_except};
@@ -60,6 +61,8 @@ struct Open {
     index: Index<TextBody>,
     next_refresh: Nanos,
     next_maintenance: Nanos,
+    /// The number of refreshes in a row that have failed.
+    failures: u32,
 }
 
 /// What indexes need of their node.
@@ -198,6 +201,7 @@ impl Indexes {
                         index,
                         next_refresh: 0,
                         next_maintenance: 0,
+                        failures: 0,
                     }
                 });
             }
@@ -224,7 +228,7 @@ impl Indexes {
             if open.index.current(reader.sight()).is_some() {
                 self.maintain(relation, &reader, replication, now);
             }
-        } else if now >= open.next_refresh || open.index.is_refresh_urgent() {
+        } else if now >= open.next_refresh || open.failures == 0 && open.index.is_refresh_urgent() {
             self.refresh(relation, reader, now);
         }
     }
@@ -247,7 +251,9 @@ impl Indexes {
             pool,
             Box::new(move || {
                 let Some(index) = index.upgrade() else { return false };
-                let Some(result) = job.step().transpose() else { return true };
+                let Some(result) = contain("index build", || job.step()).transpose() else {
+                    return true;
+                };
                 done.post(Done::Refresh(index, job.reader().clone(), result));
                 false
             }),
@@ -272,7 +278,9 @@ impl Indexes {
             Pool::Index,
             Box::new(move || {
                 let Some(index) = index.upgrade() else { return false };
-                let Some(result) = job.step().transpose() else { return true };
+                let Some(result) = contain("index build", || job.step()).transpose() else {
+                    return true;
+                };
                 done.post(Done::Maintenance(index, result));
                 false
             }),
@@ -293,7 +301,11 @@ impl Indexes {
                 let Some(open) = self.index_of(&relation) else { return };
                 let error = result.as_ref().err().cloned();
                 open.index.finish_refresh(result.ok(), now);
+                open.failures = error.as_ref().map_or(0, |_| open.failures.saturating_add(1));
                 if let Some(error) = error {
+                    // The next refresh scans all rows, and may fail at the same one.
+                    open.next_refresh =
+                        now + RETRY_NS.min(REFRESH_EVERY_NS << open.failures.min(8));
                     return self.searches.fail_all(*relation, &error);
                 }
                 self.start_searches(*relation, &reader, now);

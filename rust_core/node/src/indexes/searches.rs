@@ -6,6 +6,7 @@
 //! 2. It waits for the parts that are prepared by then.
 //! 3. It waits for a generation at or above the replica's newest version.
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Nanos, Result, Timestamp, sqlstate};
 use phantom_index::derived::Generation;
@@ -261,13 +262,13 @@ impl Indexes {
         let (clock, done) = (Arc::clone(&self.node.clock), self.done.clone());
         let (mut input, mut search) = (Some((format, generation, reader, request)), None);
         self.node.runtime.submit_turns(Box::new(move || {
-            let mut step = || {
+            let step = || {
                 if let Some((format, generation, reader, request)) = input.take() {
                     search = Some(Search::new(format, generation, (reader, relation), request)?);
                 }
                 search.as_mut().expect("the first step makes it").step(&*clock, deadline)
             };
-            let Some(result) = step().transpose() else { return true };
+            let Some(result) = contain("search", step).transpose() else { return true };
             done.post(Done::Search(token, result));
             false
         }));

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Nanos, Result, Set};
 use phantom_index::derived::{
@@ -112,7 +113,10 @@ fn format_of(table: &Table, index: &catalog::Index) -> Option<Vectors> {
 fn help(runtime: &Runtime, build: &Arc<Build>) {
     for _ in (0..runtime.sql_workers() / 2).filter(|_| build.vector_count() >= HELPED_VECTORS_MIN) {
         let build = Arc::downgrade(build);
-        runtime.submit_turns(Box::new(move || build.upgrade().is_some_and(|build| build.step())));
+        runtime.submit_turns(Box::new(move || {
+            let Some(build) = build.upgrade() else { return false };
+            contain("index build", || Ok(build.step())).inspect_err(|_| build.fail()) == Ok(true)
+        }));
     }
 }
 
@@ -239,7 +243,9 @@ impl VectorIndexes {
         let (index, done) = (Arc::downgrade(&open.id), self.done.clone());
         let step = move || {
             let Some(index) = index.upgrade() else { return false };
-            let Some(result) = job.step().transpose() else { return true };
+            let Some(result) = contain("index build", || job.step()).transpose() else {
+                return true;
+            };
             done.post(Done::Refresh(index, job.reader().clone(), result));
             false
         };
@@ -263,7 +269,9 @@ impl VectorIndexes {
             {
                 help(&runtime, &build);
             }
-            let Some(result) = job.step().transpose() else { return true };
+            let Some(result) = contain("index build", || job.step()).transpose() else {
+                return true;
+            };
             done.post(Done::Maintenance(index, result));
             false
         };

@@ -4,6 +4,7 @@
 //! exceeds the budget is evaluated again on a worker, with a query's limits: first its keys, if they were the
 //! slow part, then its rows, under its latches. The statement can be cancelled until it is proposed.
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NodeId, Result, Timestamp, sqlstate};
 use phantom_mvcc::{Mode, Overlay, Reads};
@@ -142,7 +143,9 @@ impl PointJob {
 
     /// Computes the keys that the statement touches.
     pub fn find_keys(&self) -> Result<Touched> {
-        self.plan().run(&self.parameters, &self.eval).touches(&self.hidden_keys, self.defers)
+        contain("computation of keys", || {
+            self.plan().run(&self.parameters, &self.eval).touches(&self.hidden_keys, self.defers)
+        })
     }
 
     /// Computes the keys inline, or leaves that to a worker if it takes long. A worker also repeats a failure of
@@ -173,13 +176,15 @@ impl PointJob {
 
     /// Computes the answer and the writes from the rows found under the keys.
     pub fn evaluate(&self, found: &[Option<StoredRow>]) -> Result<Evaluated> {
-        let run = self.plan().run(&self.parameters, &self.eval);
-        let effect = run.effect(&self.touched, found)?;
-        let rows = rows_for(self.is_local, effect.rows);
-        let locks_rows = self.lock().is_some() && effect.count > 0 || effect.refers;
-        let news = self.touched.news().clone().then(self.eval.draws.news());
-        let answer = Answer { rows, count: effect.count, kept: Vec::new(), locks_rows, news };
-        Ok(Evaluated { answer, writes: effect.writes })
+        contain("point plan", || {
+            let run = self.plan().run(&self.parameters, &self.eval);
+            let effect = run.effect(&self.touched, found)?;
+            let rows = rows_for(self.is_local, effect.rows);
+            let locks_rows = self.lock().is_some() && effect.count > 0 || effect.refers;
+            let news = self.touched.news().clone().then(self.eval.draws.news());
+            let answer = Answer { rows, count: effect.count, kept: Vec::new(), locks_rows, news };
+            Ok(Evaluated { answer, writes: effect.writes })
+        })
     }
 
     /// The INSERT, if it is one with ON CONFLICT.
@@ -574,7 +579,7 @@ pub fn read_parameters(planned: &Planned, values: &[Option<Vec<u8>>]) -> Result<
             .as_ref()
             .map_or(Ok(Datum::Null), |bytes| format::read_binary(*ty, NO_TYPMOD, bytes, at + 1))
     };
-    types.iter().zip(values).enumerate().map(read).collect()
+    contain("input of values", || types.iter().zip(values).enumerate().map(read).collect())
 }
 
 fn hidden_key(node: NodeId, stamp: Timestamp) -> [u8; 12] {

@@ -1,5 +1,6 @@
 //! State common to all groups of a node: storage, the applied catalog, memory and the plan cache.
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, NodeId, Result, SecureRandom, SeededRandom, sqlstate};
 use phantom_lsm::Engine;
@@ -140,7 +141,7 @@ impl Shared {
             return Ok(Some(known.clone()));
         }
         let Some(tree) = tree else { return Ok(None) };
-        let decoded = codec::decode(tree)?;
+        let decoded = contain("decoding of a plan", || codec::decode(tree))?;
         let mut tables = Vec::with_capacity(decoded.relations.len());
         for relation in &decoded.relations {
             let table = snapshot
@@ -149,7 +150,8 @@ impl Shared {
                 .ok_or_else(stale_schema)?;
             tables.push(table.clone());
         }
-        let planned = Arc::new(Planned::from_parts(decoded, tree.clone(), tables));
+        let classify = || Ok(Planned::from_parts(decoded, tree.clone(), tables));
+        let planned = Arc::new(contain("decoding of a plan", classify)?);
         if planned.hash != *hash {
             return Err(Error::internal("a plan is not the one that its hash names"));
         }

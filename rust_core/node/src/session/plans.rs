@@ -8,6 +8,7 @@
 //! Long texts go to one dedicated worker. It splits scripts a chunk at a time, alternating between sessions,
 //! so cancelling a script takes at most one chunk.
 
+use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, sqlstate};
 use phantom_sql::bind::Splitter;
@@ -84,7 +85,9 @@ impl Sessions {
         let known = shape.as_ref().and_then(|shape| {
             let prepared = self.look_up(id, &self.shape_key(id, shape))?;
             let session = self.live.get(&id).expect("it has just asked");
-            Some((shape.values(&prepared.parameters, &session.pg.eval()), prepared))
+            let values = || Ok(shape.values(&prepared.parameters, &session.pg.eval()));
+            // After a failure, the whole text is bound, which reports the error.
+            Some((contain("input of values", values).ok().flatten(), prepared))
         });
         // A shape that cannot be shared caches one text's statement, which takes no values.
         let shape = shape.filter(|_| known.is_none());
@@ -211,7 +214,7 @@ impl Sessions {
                 return false;
             }
             let (wanted, text_work) = work.take().expect("it ends once");
-            let result = match task.step(text_work) {
+            let result = match contain("binder", || task.step(text_work)) {
                 Ok(Stepped::Done(bound)) => Ok(bound),
                 Ok(Stepped::More(rest)) => {
                     work = Some((wanted, rest));

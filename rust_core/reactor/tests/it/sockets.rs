@@ -12,7 +12,7 @@ use std::time::Duration;
 use phantom_base::{Clock, NodeId, SeededRandom, Spawner};
 use phantom_node::control::NodeSettings;
 use phantom_node::core::NodeCore;
-use phantom_node::replication::{Formation, FormedMember, form};
+use phantom_node::replication::{Formation, FormedMember, Peers, form};
 use phantom_node::runtime::Runtime;
 use phantom_node::runtime::real::{RealClock, RealSpawner};
 use phantom_reactor::connections::{Kind, Limits, Security};
@@ -60,31 +60,18 @@ fn control(reactor: &Reactor) {
     }
 }
 
-fn serve(name: &str) -> Served {
+/// A formed directory of a cluster of one.
+fn formed() -> Arc<dyn Vfs> {
     let fs: Arc<dyn Vfs> = Arc::new(SimFs::new(1));
     let dir = Path::new("data");
     let member = FormedMember { node: NodeId(1), name: "n1".into(), address: String::new() };
     let formation = Formation { cluster: 1, node: NodeId(1), members: vec![member] };
     form(&fs, dir, &formation, b"").unwrap();
-    let path = std::env::temp_dir().join(format!("phantom-{name}-{}.sock", std::process::id()));
-    let local = UnixListener::bind(&path).unwrap();
-    let (pg, peer) = [(), ()].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).into();
-    let addresses = (pg.local_addr().unwrap(), peer.local_addr().unwrap());
-    let listening = |socket: OwnedFd, kind| Listening { socket, kind };
-    let connections = vec![
-        listening(pg.into(), Kind::Clients),
-        listening(local.into(), Kind::Clients),
-        listening(peer.into(), Kind::Peers),
-    ];
-    let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
-    let world = World {
-        clock: Arc::clone(&clock),
-        random: Box::new(SeededRandom::new(2)),
-        end_process: |error| panic!("{error:?}"),
-    };
-    let reactor =
-        Reactor::start(connections, Limits::default(), Security::default(), world, &RealSpawner)
-            .unwrap();
+    fs
+}
+
+fn open(fs: Arc<dyn Vfs>, clock: Arc<dyn Clock>) -> (NodeCore, Arc<Runtime>) {
+    let dir = Path::new("data");
     let runtime = Arc::new(Runtime::threads(Arc::new(RealSpawner), 2).unwrap());
     let settings = NodeSettings {
         memory_bytes: 16 << 20,
@@ -99,6 +86,34 @@ fn serve(name: &str) -> Served {
     };
     let random = Box::new(SeededRandom::new(1));
     let core = NodeCore::open(fs, dir, &settings, Arc::clone(&runtime), clock, random).unwrap();
+    (core, runtime)
+}
+
+fn world(clock: &Arc<dyn Clock>) -> World {
+    World {
+        clock: Arc::clone(clock),
+        random: Box::new(SeededRandom::new(2)),
+        end_process: |error| panic!("{error:?}"),
+    }
+}
+
+fn serve(name: &str) -> Served {
+    let path = std::env::temp_dir().join(format!("phantom-{name}-{}.sock", std::process::id()));
+    let local = UnixListener::bind(&path).unwrap();
+    let (pg, peer) = [(), ()].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).into();
+    let addresses = (pg.local_addr().unwrap(), peer.local_addr().unwrap());
+    let listening = |socket: OwnedFd, kind| Listening { socket, kind };
+    let connections = vec![
+        listening(pg.into(), Kind::Clients),
+        listening(local.into(), Kind::Clients),
+        listening(peer.into(), Kind::Peers),
+    ];
+    let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
+    let world = world(&clock);
+    let reactor =
+        Reactor::start(connections, Limits::default(), Security::default(), world, &RealSpawner)
+            .unwrap();
+    let (core, runtime) = open(formed(), clock);
     reactor.attach(core, runtime);
     reactor.post(vec![Command::OpenClients]);
     let reactor = Arc::new(reactor);
@@ -227,4 +242,33 @@ fn an_idle_client_hears_of_a_drain() {
     let mut last = Vec::new();
     stream.read_to_end(&mut last).unwrap();
     assert!(String::from_utf8_lossy(&last).contains("C57P01\0"));
+}
+
+/// Starts threads late, so that everything posted meanwhile is in one inbox.
+struct Late;
+
+impl Spawner for Late {
+    #[expect(clippy::disallowed_methods, reason = "the caller blocks in `stop`, and cannot signal")]
+    fn spawn(&self, name: &str, stack_bytes: usize, body: Box<dyn FnOnce() + Send>) {
+        let late = move || {
+            std::thread::sleep(Duration::from_millis(300));
+            body();
+        };
+        RealSpawner.spawn(name, stack_bytes, Box::new(late));
+    }
+}
+
+#[test]
+fn a_command_that_is_posted_just_before_the_stop_takes_effect() {
+    let (fs, clock): (_, Arc<dyn Clock>) = (formed(), Arc::new(RealClock::new()));
+    let (core, runtime) = open(Arc::clone(&fs), Arc::clone(&clock));
+    let (limits, security) = (Limits::default(), Security::default());
+    let reactor = Reactor::start(Vec::new(), limits, security, world(&clock), &Late).unwrap();
+    reactor.attach(core, runtime);
+    let removed = Peers { version: 7, nodes: Vec::new(), record: b"removed".to_vec() };
+    reactor.post(vec![Command::SetPeers(removed.clone())]);
+    reactor.stop(PATIENCE).unwrap();
+    let (mut core, _) = open(fs, clock);
+    assert_eq!(*core.replication().peers(), removed);
+    core.close(PATIENCE).unwrap();
 }

@@ -7,7 +7,7 @@
 //! - A row that fails a partial index's predicate has no entry.
 //! - A statement removes the old entries of all changed rows before it adds new ones.
 
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_types::{Datum, EvalContext, codec};
 
@@ -205,7 +205,7 @@ type WritesByKey = Map<u32, Map<Vec<u8>, RowWrite>>;
 
 /// The rows and entries that the finished writes of a statement with several have left. The default stays empty.
 #[derive(Clone, Default)]
-pub(in crate::execute) struct EarlierWrites(Option<Arc<Mutex<WritesByKey>>>);
+pub(in crate::execute) struct EarlierWrites(Option<Arc<JobMutex<WritesByKey>>>);
 
 impl EarlierWrites {
     /// An empty set, which its clones share.

@@ -4,5 +4,6 @@
 
 mod codecs;
 mod extremes;
+mod fuzzed;
 mod golden;
 mod range;

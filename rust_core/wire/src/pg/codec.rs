@@ -5,6 +5,7 @@
 //! invalid content is `Frontend::Wrong`, an ordinary error.
 
 use phantom_base::bytes::{Reader, Truncated};
+use phantom_base::panics::contain;
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_sql::settings::Encoding;
 use phantom_types::format::validate_utf8;
@@ -362,7 +363,7 @@ pub fn try_write_message(
     body: impl FnOnce(&mut Vec<u8>) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let (start, mut result) = (out.len(), Ok(()));
-    write_message(out, kind, |out| result = body(out));
+    write_message(out, kind, |out| result = contain("output of values", || body(out)));
     result.inspect_err(|_| out.truncate(start))
 }
 
@@ -495,5 +496,25 @@ mod tests {
         let what = "SERROR\0VERROR\0C42P01\0Mrelation \"t\" does not exist\0P15\0";
         assert_eq!(told, format!("{what}{place}"));
         assert!(told.contains("wire/src/pg/codec.rs"), "{told}");
+    }
+
+    #[test]
+    fn fuzzed_messages_are_read_or_refused() {
+        let messages = [
+            message(b'P', b"name\0select $1\0\0\x01\0\0\0\x17"),
+            message(b'B', b"\0name\0\0\x01\0\x01\0\x02\0\0\0\x01a\xff\xff\xff\xff\0\x01\0\0"),
+            message(b'E', b"portal\0\0\0\0\x05"),
+            message(b'p', b"SCRAM-SHA-256\0\0\0\0\x03n,,"),
+            b"\0\0\0\x10\0\x03\0\0user\0a\0\0".to_vec(),
+        ];
+        phantom_base::fuzz::run(&messages.each_ref().map(Vec::as_slice), |input| {
+            if let Ok(Some((_, length))) = read_message(input, Encoding::Utf8) {
+                assert!(length <= input.len());
+            }
+            if let Ok(Some((body, _))) = read_response(input) {
+                let _ = read_first_response(&body);
+            }
+            let _ = read_startup(input);
+        });
     }
 }

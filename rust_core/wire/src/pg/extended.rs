@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::statement::{Body, Prepared, Utility};
@@ -341,10 +342,12 @@ fn parameter(
     eval: &EvalContext,
 ) -> Result<Datum> {
     let Some(bytes) = value else { return Ok(Datum::Null) };
-    if is_binary {
-        return format::receive(ty, bytes, at + 1, eval);
-    }
-    format::read_text(ty, NO_TYPMOD, format::validate_utf8(bytes)?, eval)
+    contain("input of values", || {
+        if is_binary {
+            return format::receive(ty, bytes, at + 1, eval);
+        }
+        format::read_text(ty, NO_TYPMOD, format::validate_utf8(bytes)?, eval)
+    })
 }
 
 fn no_portal(name: &str) -> Error {

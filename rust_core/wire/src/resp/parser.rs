@@ -187,4 +187,16 @@ mod tests {
             assert_eq!(commands(input, step).as_ref(), Ok(&expected));
         }
     }
+
+    #[test]
+    fn fuzzed_input_is_parsed_alike_however_it_is_split() {
+        let samples: &[&[u8]] = &[
+            b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$0\r\n\r\n*1\r\n$4\r\nPING\r\n",
+            b"set 'a\\'b' \"\\x41\\n\" c\r\nget k\n",
+        ];
+        phantom_base::fuzz::run(samples, |input| {
+            assert_eq!(commands(input, 3), commands(input, usize::MAX));
+            let _ = Parser::default().parse(&mut &input[..], false);
+        });
+    }
 }

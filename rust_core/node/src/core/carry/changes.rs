@@ -12,6 +12,7 @@
 
 use minicbor::Decoder;
 use minicbor::decode::Error as Wrong;
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Timestamp, sqlstate};
 use phantom_mvcc::changes::ChangeRead;
@@ -72,8 +73,9 @@ impl NodeCore {
         let (descriptor, ops) = (input.bytes()?.to_vec(), input.bytes()?.to_vec());
         let results = self.rendered.clone();
         let render = move || {
-            let json =
-                Table::decode(&descriptor).and_then(|it| change_text::json(&it, catalog, &ops));
+            let json = contain("output of values", || {
+                change_text::json(&Table::decode(&descriptor)?, catalog, &ops)
+            });
             let outcome =
                 json.map_or_else(|it| encode_failed(&it), |it| encode_bytes(it.as_bytes()));
             results.post((token, outcome));

@@ -1,6 +1,7 @@
 //! Execution of a query on a worker, one step at a time.
 
 use phantom_base::Result;
+use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_mvcc::Reader;
 use phantom_sql::execute::{Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget};
@@ -83,7 +84,7 @@ impl Running {
         let progress = if self.is_cancelled.load(Ordering::Relaxed) {
             Err(cancelled())
         } else {
-            self.progress()
+            contain("executor", || self.progress())
         };
         match progress.transpose() {
             Some(result) => Ok(Stepped { running: self, result }),
@@ -91,12 +92,12 @@ impl Running {
         }
     }
 
-    /// `None` where the budget was used up.
     /// The values that the query has drawn from sequences so far.
     pub fn drawn(&self) -> phantom_types::SequenceNews {
         self.fragment.as_ref().map(|fragment| fragment.drawn()).unwrap_or_default()
     }
 
+    /// `None` if the budget was used up.
     fn progress(&mut self) -> Result<Option<Progress>> {
         if let Some((check, snapshot)) = self.check.take() {
             check.run(&snapshot)?;

@@ -217,6 +217,7 @@ impl State {
 
     /// A chunk is in the engine.
     fn applied(&mut self, chunk: &Chunk<'_>) -> Mark {
+        phantom_base::panics::fail_point("apply");
         self.queues.get_mut(&chunk.gid).expect("it had a mark").mark = chunk.mark;
         for batch in &chunk.batches {
             self.observer.applied(batch);

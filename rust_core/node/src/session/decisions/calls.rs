@@ -1,5 +1,6 @@
 //! Sends a statement's call of a cluster function to the control plane, and runs the query over the answer.
 
+use phantom_base::panics::contain;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::statement::Planned;
 use phantom_sql::system::NOBODYS;
@@ -60,7 +61,8 @@ impl Sessions {
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         let running = session.running.as_ref().expect("its statement runs");
-        let arguments = call.evaluate(&running.parameters, &session.pg.eval())?;
+        let arguments =
+            contain("executor", || call.evaluate(&running.parameters, &session.pg.eval()))?;
         let mut bytes = Vec::new();
         let request = (call.function.name, role, session.pg.database(), arguments);
         minicbor::encode(request, &mut bytes).expect(WRITES);

@@ -1,6 +1,7 @@
 //! Queries that read no stored row, on a worker of this node.
 
 use phantom_base::Error;
+use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_sql::execute::{Finished, Fragment, FragmentInput, Step, StepBudget, Storage};
 use phantom_types::{EvalContext, Meter};
@@ -51,8 +52,10 @@ impl Sessions {
         };
         let (local, number) = (self.local.clone(), running.number);
         let job = move || {
-            let supplied = views.map_or(Ok(()), |views| views.supply(&mut input));
-            let result = supplied.and_then(|()| run_without_storage(input, &worker));
+            let result = contain("executor", || {
+                views.map_or(Ok(()), |views| views.supply(&mut input))?;
+                run_without_storage(input, &worker)
+            });
             local.post(LocalRun { session: id, statement: number, result });
         };
         self.runtime.submit(Pool::Sql, Box::new(job));

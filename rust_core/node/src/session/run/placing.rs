@@ -4,6 +4,7 @@
 //! control plane. Shard leaders know nothing of sequences, advisory locks or uncommitted
 //! descriptors, so a statement that needs any of those spans, like all other statements.
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set};
 use phantom_sql::bound::Command;
@@ -173,7 +174,8 @@ fn only_set(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Opti
         if let Command::Insert(insert) = &planned.query.command { insert.rows.len() } else { 0 };
     let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
     // The shard of a row without a key does not depend on its row id.
-    let touched = point.run(parameters, &eval).touches(&vec![[0; 12]; rows], false).ok()?;
+    let touches = || point.run(parameters, &eval).touches(&vec![[0; 12]; rows], false);
+    let touched = contain("routing", touches).ok()?;
     let mut sets = point.places(&touched).map(|(table, key, _)| table.set_of(key));
     let set = sets.next().or_else(|| Some(planned.tables.first()?.sets().start))?;
     let is_here = |table: &Arc<Table>| table.is_distributed() && table.sets().contains(&set);
@@ -189,7 +191,7 @@ fn pruned_by_keys(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -
         return None;
     }
     let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
-    let touched = point.run(parameters, &eval).touches(&[], false).ok()?;
+    let touched = contain("routing", || point.run(parameters, &eval).touches(&[], false)).ok()?;
     let places = point.places(&touched);
     let sets = places.map(|(of, key, _)| (of.oid == table.oid).then(|| table.set_of(key)));
     let sets = sets.collect::<Option<Set<u32>>>().filter(|sets| !sets.is_empty())?;

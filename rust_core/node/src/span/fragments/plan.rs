@@ -16,6 +16,7 @@
 use minicbor::decode::Error as Wrong;
 use minicbor::{Decoder, Encoder};
 use phantom_base::Set;
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_sql::bound::{
     AnalysisMode, Expr, ExprKind, JoinTree, Query, Rows, codec, listing_aggregates,
@@ -113,7 +114,7 @@ fn sets_of(table: &Table, values: &[(Expr, bool)], scope: &Scope<'_>) -> Option<
         if !same_keys(column, if *is_array { expr.ty.element()? } else { expr.ty }) {
             return None;
         }
-        let values = match scope.value(expr, &NoColumns).ok()? {
+        let values = match contain("routing", || scope.value(expr, &NoColumns)).ok()? {
             Datum::Array(array) if *is_array => {
                 (0..array.len()).map(|at| array.elements().datum(at)).collect()
             }

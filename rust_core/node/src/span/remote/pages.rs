@@ -6,7 +6,7 @@
 
 use std::sync::OnceLock;
 
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{GroupId, Map, Result, Timestamp};
 use phantom_lsm::Sight;
 use phantom_mvcc::key::RelationId;
@@ -62,7 +62,7 @@ pub struct Pages {
     intents: Arc<[u64]>,
     /// What the snapshot sees, known from the first page on.
     sight: Arc<OnceLock<Sight>>,
-    cache: Mutex<Cache>,
+    cache: JobMutex<Cache>,
 }
 
 impl Pages {

@@ -1,6 +1,6 @@
 //! Row counts and timings for EXPLAIN ANALYZE. Only then is each operator wrapped in a probe.
 
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Clock, Map, Nanos, Result};
 
 use super::{Exchange, Operator, Progress, StepContext};
@@ -67,7 +67,7 @@ pub(crate) struct KeyUse {
 #[derive(Clone)]
 pub(crate) struct Counts {
     clock: Arc<dyn Clock>,
-    of: Arc<Mutex<Map<(u32, Role), Count>>>,
+    of: Arc<JobMutex<Map<(u32, Role), Count>>>,
 }
 
 impl Counts {

@@ -10,6 +10,7 @@
 mod reader;
 mod writer;
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_sql::copy::{Copy, CopyFormat, CopyWith, Forced, Header};
@@ -268,10 +269,11 @@ impl PgSession {
         let eval = self.eval();
         let incoming = self.incoming.as_mut().expect("the caller looked");
         while !incoming.is_full() {
-            let has_read = incoming.read_row(&eval).map_err(|error| {
-                let line = format!("line {}{}", incoming.reader.lines(), error.context);
-                incoming.blame(error, &line)
-            });
+            let has_read =
+                contain("input of values", || incoming.read_row(&eval)).map_err(|error| {
+                    let line = format!("line {}{}", incoming.reader.lines(), error.context);
+                    incoming.blame(error, &line)
+                });
             if !has_read? {
                 break;
             }

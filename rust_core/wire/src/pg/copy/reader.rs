@@ -517,4 +517,19 @@ mod tests {
         assert_eq!(rows(&binary, 2, &bytes).unwrap(), [some(&["x", "NULL"])]);
         assert!(rows(&binary, 2, b"text").is_err());
     }
+
+    #[test]
+    fn fuzzed_data_is_read_alike_however_it_is_split() {
+        let samples: [(CopyFormat, &[u8]); 3] = [
+            (CopyFormat::Text, b"1\tone\\ttwo\n2\t\\N\n3\t\\x41\\102\\\\\n\\.\n"),
+            (CopyFormat::Csv, b"1,\"a \"\"b\"\"\r\nc\"\r\n2,\r\n3,\"\"\r\n\\.\r\n"),
+            (
+                CopyFormat::Binary,
+                b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0\0\x02\0\0\0\x01a\xff\xff\xff\xff\xff\xff",
+            ),
+        ];
+        for (format, sample) in samples {
+            phantom_base::fuzz::run(&[sample], |input| drop(rows(&form(format), 2, input)));
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! PREPARE and EXECUTE: the SQL interface to prepared statements.
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::statement::{Body, Prepared, Utility};
@@ -64,7 +65,7 @@ impl PgSession {
             Some(text) => format::read_text(*ty, NO_TYPMOD, text, &eval)
                 .map_err(|error| error.with_position(*position)),
         });
-        let values = values.collect::<Result<_>>()?;
+        let values = contain("input of values", || values.collect::<Result<_>>())?;
         Ok((statement, Some(values)))
     }
 

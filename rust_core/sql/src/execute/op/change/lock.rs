@@ -4,7 +4,7 @@
 //! if one has changed. `PassOver` implements SKIP LOCKED, using the locks known when the statement
 //! began.
 
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Map, Result, Timestamp};
 use phantom_types::{Batch, Datum};
 
@@ -19,7 +19,7 @@ const ROW_BYTES: usize = 128;
 
 /// The rows that the queries of a statement lock, each once.
 #[derive(Clone, Debug, Default)]
-pub(in crate::execute) struct LockedRows(Arc<Mutex<Noted>>);
+pub(in crate::execute) struct LockedRows(Arc<JobMutex<Noted>>);
 
 #[derive(Debug, Default)]
 struct Noted {

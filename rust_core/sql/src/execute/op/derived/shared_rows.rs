@@ -4,7 +4,7 @@
 //! belong to no operator, and have their own memory account.
 
 use phantom_base::Result;
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_types::{BATCH_ROWS, Batch, QueryMemory, TypeId};
 
 use crate::execute::memory::{Memory, Reservation};
@@ -12,7 +12,7 @@ use crate::execute::op::rows::RowStore;
 use crate::execute::op::{Operator, Progress, StepContext};
 
 /// See the module.
-pub(in crate::execute) struct CommonRows(Mutex<State>);
+pub(in crate::execute) struct CommonRows(JobMutex<State>);
 
 struct State {
     /// What gives the rows that are still to come.
@@ -25,7 +25,7 @@ struct State {
 impl CommonRows {
     /// The rows of `input`, whose columns have these types.
     pub fn new(input: Box<dyn Operator>, types: &[TypeId], memory: &QueryMemory) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(State {
+        Arc::new(Self(JobMutex::new(State {
             input: Some(input),
             rows: RowStore::new(types),
             memory: Memory::new(memory),
@@ -36,7 +36,12 @@ impl CommonRows {
     /// The rows of a write, which appends all of them before any is read.
     pub fn empty(types: &[TypeId], memory: &QueryMemory) -> Arc<Self> {
         let (memory, held) = (Memory::new(memory), Reservation::new("WITH"));
-        Arc::new(Self(Mutex::new(State { input: None, rows: RowStore::new(types), memory, held })))
+        Arc::new(Self(JobMutex::new(State {
+            input: None,
+            rows: RowStore::new(types),
+            memory,
+            held,
+        })))
     }
 
     /// Appends rows of such a write.
@@ -58,7 +63,7 @@ impl CommonRows {
     pub(super) fn known(rows: RowStore, memory: &QueryMemory) -> Result<Arc<Self>> {
         let (mut memory, mut held) = (Memory::new(memory), Reservation::new("WITH RECURSIVE"));
         memory.resize(&mut held, rows.size_bytes())?;
-        Ok(Arc::new(Self(Mutex::new(State { input: None, rows, memory, held }))))
+        Ok(Arc::new(Self(JobMutex::new(State { input: None, rows, memory, held }))))
     }
 }
 

@@ -7,7 +7,7 @@
 //! An error is stored with the row in a separate column, and raised only if an expression reads the
 //! value. A CASE branch that is not taken never raises it.
 
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Batch, Column, Datum, TypeId};
 
@@ -22,7 +22,7 @@ use crate::execute::program::Program;
 const MEMO_BYTES: usize = 1 << 20;
 
 /// The errors of the queries in a statement's expressions, by the numbers that columns have.
-pub(in crate::execute) type Failures = Arc<Mutex<Vec<Error>>>;
+pub(in crate::execute) type Failures = Arc<JobMutex<Vec<Error>>>;
 
 /// What a value is made by.
 pub(in crate::execute) struct SubqueryParts {

@@ -1,7 +1,7 @@
 //! Runs subqueries over rows that an operator supplies: the pairs of an outer join, the rows of
 //! RETURNING, or the two rows of a conflict.
 
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Result};
 use phantom_types::Batch;
 
@@ -9,7 +9,7 @@ use crate::execute::op::{Operator, Progress, StepContext};
 
 /// The input of the subqueries' operators: one batch at a time.
 #[derive(Clone, Default)]
-pub(in crate::execute) struct Slot(Arc<Mutex<Option<Batch>>>);
+pub(in crate::execute) struct Slot(Arc<JobMutex<Option<Batch>>>);
 
 impl Operator for Slot {
     fn step(&mut self, _: &mut StepContext<'_>) -> Result<Progress> {

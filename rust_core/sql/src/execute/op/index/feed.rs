@@ -12,7 +12,7 @@
 )]
 
 use phantom_base::Result;
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_types::{Column, codec};
 
 use super::access::{Entries, Place};
@@ -44,7 +44,7 @@ pub(in crate::execute) struct KeyFeed {
     /// The estimated rows of the built side.
     expected_keys: Option<f64>,
     /// The keys, from the end of the build until the scan starts.
-    keys: Mutex<Option<FedKeys>>,
+    keys: JobMutex<Option<FedKeys>>,
 }
 
 /// The keys of a built side.
@@ -65,7 +65,7 @@ impl KeyFeed {
         scan_cost: f64,
         expected_keys: Option<f64>,
     ) -> Self {
-        Self { positions, columns, lookup, scan_cost, expected_keys, keys: Mutex::new(None) }
+        Self { positions, columns, lookup, scan_cost, expected_keys, keys: JobMutex::new(None) }
     }
 
     /// The number of keys from which a scan is cheaper than look-ups.

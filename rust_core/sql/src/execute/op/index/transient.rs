@@ -4,7 +4,7 @@
 //! maps the compared values to row keys, and later runs of the statement read only those rows. If
 //! the map does not fit in memory, they keep scanning.
 
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Map, Result};
 use phantom_types::{BATCH_ROWS, Batch, QueryMemory, ValueRef};
 
@@ -19,7 +19,8 @@ const SCANS_BEFORE: u32 = 3;
 const COMMON_PART: usize = 8;
 
 /// The transient indexes of a statement, by relation and compared columns.
-pub(in crate::execute) type TransientIndexes = Arc<Mutex<Map<(u16, Vec<usize>), TransientIndex>>>;
+pub(in crate::execute) type TransientIndexes =
+    Arc<JobMutex<Map<(u16, Vec<usize>), TransientIndex>>>;
 
 /// See the module.
 pub(in crate::execute) struct TransientIndex {
