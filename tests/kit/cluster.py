@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from kit import panics
 from kit.named import TARGET
 
 from phantomdb.client import view
@@ -71,6 +72,7 @@ def running_cluster(
             yield cluster
             codes = cluster.end()
             names = [node.name for node in cluster.nodes]
+            panics.check(cluster.nodes)
             # None: the test had ended it already.
             assert set(codes) <= {0, None}, f"exit codes of {names} after SIGTERM: {codes}"
     except BaseException as error:
