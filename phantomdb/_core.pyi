@@ -14,6 +14,7 @@ __all__ = [
     "Restorer",
     "SearchMapping",
     "Security",
+    "Serving",
     "check_setting",
     "is_password",
     "kv_id",
@@ -339,6 +340,23 @@ class Resp:
     def touch(self, ids: list[bytes]) -> None: ...
     def uses(self, ids: list[bytes]) -> list[tuple[int, int]]: ...
     def counters(self) -> list[tuple[str, int]]: ...
+
+@final
+class Serving:
+    """The node's end of the sockets of one serving process (`phantomdb.core.remote`)."""
+
+    def __new__(cls, reactor: Reactor, events: int, queries: int, first_token: int) -> Self:
+        """Take over two sockets, and route the events of Redis and search clients to the first.
+
+        This ends the clients of the former process, which must be closed. `first_token` is a
+        multiple of 2**40 that no earlier process had.
+        """
+
+    def send(self, message: bytes) -> None:
+        """Queue a message of the control plane, which arrives as the event `node`."""
+
+    def close(self) -> None:
+        """Close the sockets and the process's sessions. Its later commands are ignored."""
 
 @final
 class SearchMapping:

@@ -10,6 +10,7 @@ mod resp;
 mod restore;
 mod search;
 mod security;
+mod serving;
 
 use phantom_sql::catalog::Sharding;
 use phantom_sql::settings::{POSTGRES_VERSION, Settings};
@@ -47,6 +48,7 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<restore::Restorer>()?;
     module.add_class::<search::SearchMapping>()?;
     module.add_class::<security::Security>()?;
+    module.add_class::<serving::Serving>()?;
     module.add_class::<reactor::Reactor>()
 }
 

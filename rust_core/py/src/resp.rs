@@ -6,6 +6,7 @@ use phantom_base::sync::Mutex;
 use phantom_base::{Clock, Random, SeededRandom};
 use phantom_reactor::connections::{RespCommand, RespEvent};
 use phantom_reactor::net::ConnId;
+use phantom_reactor::thread;
 use phantom_reactor::traffic::Command;
 use phantom_wire::resp::{Binding, Mode, Usage};
 use pyo3::prelude::*;
@@ -35,14 +36,21 @@ pub fn tuple_of(py: Python<'_>, event: RespEvent) -> PyResult<Bound<'_, PyTuple>
         RespEvent::Ended(conn) => ("resp_ended", conn.number()).into_pyobject(py),
         RespEvent::Closed(conn) => ("resp_closed", conn.number()).into_pyobject(py),
         RespEvent::Bindings(number, bindings) => {
-            let fields = |it: Binding| {
-                let Binding { table, schema, name, key_prefix, follow_prefix, .. } = it;
-                (table, schema, name, key_prefix, follow_prefix, it.key_column, it.columns)
-            };
-            let bindings: Vec<_> = bindings.into_iter().map(fields).collect();
+            let bindings: Vec<_> = bindings.into_iter().map(binding_fields).collect();
             ("resp_bindings", number, bindings).into_pyobject(py)
         }
     }
+}
+
+type BindingFields =
+    (u32, String, String, Option<String>, Option<String>, String, Vec<(String, String)>);
+
+pub fn binding_fields(it: Binding) -> BindingFields {
+    (it.table, it.schema, it.name, it.key_prefix, it.follow_prefix, it.key_column, it.columns)
+}
+
+pub fn mode_of((role, database, protocol, has_shortcut): (Option<String>, u8, u8, bool)) -> Mode {
+    Mode { role, database, is_resp3: protocol == 3, has_shortcut }
 }
 
 #[pyfunction]
@@ -53,15 +61,13 @@ pub fn kv_id<'py>(py: Python<'py>, key: &[u8]) -> Bound<'py, PyBytes> {
 #[pymethods]
 impl Resp {
     #[new]
-    fn new(reactor: Py<Reactor>) -> Self {
+    pub fn new(reactor: Py<Reactor>) -> Self {
         let (usage, clock) = reactor.get().0.resp_usage();
         Self { reactor, usage, clock, random: Mutex::new(SeededRandom::new(0)) }
     }
 
     fn reply(&self, conn: u64, data: &[u8], mode: (Option<String>, u8, u8, bool)) {
-        let (role, database, protocol, has_shortcut) = mode;
-        let mode = Mode { role, database, is_resp3: protocol == 3, has_shortcut };
-        self.post(RespCommand::Reply(ConnId::of(conn), data.to_vec(), mode));
+        self.post(RespCommand::Reply(ConnId::of(conn), data.to_vec(), mode_of(mode)));
     }
 
     fn send(&self, conn: u64, data: &[u8]) {
@@ -77,8 +83,7 @@ impl Resp {
     }
 
     fn configure(&self, is_full: bool, tracks_uses: bool) {
-        self.usage.track(tracks_uses, self.now_ms());
-        self.post(RespCommand::SetFull(is_full));
+        self.reactor().post(vec![self.configured(is_full, tracks_uses)]);
     }
 
     fn set_bound_gets(&self, number: u64, texts: Vec<(String, String)>) {
@@ -86,25 +91,43 @@ impl Resp {
     }
 
     fn touch(&self, ids: Vec<PyBackedBytes>) {
-        let now_ms = self.now_ms();
-        for id in ids {
-            self.usage.touch(&id, now_ms, || self.random.lock().next_u64());
-        }
+        self.touch_all(&ids);
     }
 
     fn uses(&self, ids: Vec<PyBackedBytes>) -> Vec<(u64, u8)> {
-        let now_ms = self.now_ms();
-        ids.into_iter().map(|id| self.usage.use_of(&id, now_ms)).collect()
+        self.uses_of(&ids)
     }
 
-    fn counters(&self) -> Vec<(&'static str, u64)> {
+    pub fn counters(&self) -> Vec<(&'static str, u64)> {
         self.usage.counters().to_vec()
     }
 }
 
 impl Resp {
-    fn post(&self, command: RespCommand) {
-        self.reactor.get().0.post(vec![Command::Resp(command)]);
+    pub fn reactor(&self) -> &thread::Reactor {
+        &self.reactor.get().0
+    }
+
+    pub fn post(&self, command: RespCommand) {
+        self.reactor().post(vec![Command::Resp(command)]);
+    }
+
+    /// Sets whether uses are recorded, and returns the command that sets `is_full`.
+    pub fn configured(&self, is_full: bool, tracks_uses: bool) -> Command {
+        self.usage.track(tracks_uses, self.now_ms());
+        Command::Resp(RespCommand::SetFull(is_full))
+    }
+
+    pub fn touch_all(&self, ids: &[impl AsRef<[u8]>]) {
+        let now_ms = self.now_ms();
+        for id in ids {
+            self.usage.touch(id.as_ref(), now_ms, || self.random.lock().next_u64());
+        }
+    }
+
+    pub fn uses_of(&self, ids: &[impl AsRef<[u8]>]) -> Vec<(u64, u8)> {
+        let now_ms = self.now_ms();
+        ids.iter().map(|id| self.usage.use_of(id.as_ref(), now_ms)).collect()
     }
 
     fn now_ms(&self) -> u64 {

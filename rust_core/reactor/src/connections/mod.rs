@@ -24,6 +24,7 @@
 //! client     a client's connection and its session
 //! resp       a Redis client's connection
 //! operators  HTTP connections of the admin and search listeners
+//! serving    the route of Redis and search events to the serving process
 //! greeting   the handshake between nodes
 //! link       the streams between two nodes
 //! distrust   reports of failed TLS handshakes between nodes
@@ -43,6 +44,7 @@ mod operators;
 mod reading;
 mod resp;
 mod security;
+mod serving;
 mod socket;
 mod turn;
 
@@ -68,6 +70,7 @@ use operators::{Board, Operator};
 use resp::RespClient;
 pub use resp::{RespCommand, RespEvent};
 pub use security::Security;
+pub use serving::{Channel, Message, read_frame, write_frame};
 use socket::Socket;
 pub use turn::{Laps, Turn};
 
@@ -178,6 +181,7 @@ pub struct Connections {
     limits: Limits,
     board: Board,
     resp: resp::Listener,
+    serving: Option<serving::Route>,
     security: Security,
     entrance: Entrance,
     conns: Slots<Conn>,
@@ -215,6 +219,7 @@ impl Connections {
             security: Security::default(),
             board: Board::default(),
             resp: resp::Listener::default(),
+            serving: None,
             entrance: Entrance::new(&limits),
             conns: Slots::default(),
             core: None,
@@ -265,9 +270,10 @@ impl Connections {
         self.core.take()
     }
 
-    /// Takes the pending events for the control plane.
+    /// Takes the pending events for the control plane, and sends the serving process its own.
     pub fn take_events(&mut self) -> Vec<Event> {
-        std::mem::take(&mut self.events).into()
+        let events = std::mem::take(&mut self.events);
+        self.divert(events.into())
     }
 
     /// Times turns from now on.
@@ -625,7 +631,10 @@ impl Connections {
                     self.events.push_back(Event::LinkDown(peer, link, why.to_string()));
                 }
             }
-            Part::Operator(operator) => self.board.search_bytes -= operator.charged_bytes,
+            Part::Operator(mut operator) => {
+                self.board.search_bytes -= operator.charged_bytes;
+                operator.report_left(id, &mut self.board);
+            }
             Part::Arrived(_) | Part::Refused(_) | Part::Greeting(_) => {}
         }
     }

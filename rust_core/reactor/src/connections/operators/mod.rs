@@ -19,6 +19,7 @@ use phantom_wire::http::{CONTINUE, Heard, HttpSession, Request, Response};
 use super::ending::Ending;
 use super::socket::Socket;
 use super::{Fate, Hands, WRITE_BYTES_A_TURN};
+use crate::net::ConnId;
 use crate::traffic::Event;
 
 /// How much is read in a turn, in bytes: a hundred checks, if somebody sends them without waiting.
@@ -44,6 +45,8 @@ pub struct Board {
     pub invitations: u64,
     /// The sum of `Operator::charged_bytes`.
     pub search_bytes: usize,
+    /// The search clients that have left with a request pending, and are not yet reported.
+    pub left: Vec<ConnId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,6 +71,8 @@ pub struct Operator {
     session: HttpSession,
     phase: Phase,
     has_ended: bool,
+    /// Whether a search request is pending, and its client is not known to have left.
+    is_awaited: bool,
     /// Whether it came to the search listener.
     pub is_search: bool,
     /// The bytes of search requests that it buffers, or that the control plane holds for it.
@@ -88,6 +93,13 @@ impl Operator {
     /// Whether the control plane is handling a request of this connection.
     pub fn is_owed_an_answer(&self) -> bool {
         self.phase == Phase::Asked
+    }
+
+    /// Reports, once for each pending search request, that its client has left.
+    pub fn report_left(&mut self, id: ConnId, board: &mut Board) {
+        if std::mem::take(&mut self.is_awaited) {
+            board.left.push(id);
+        }
     }
 
     /// Reads the socket once.
@@ -159,6 +171,11 @@ impl Operator {
                     Heard::Request(request) => self.take(request, socket, hands),
                 },
                 Phase::Lingering if self.has_ended => return Ok(Fate::Closes(Ending::Answered)),
+                // A client that has only half-closed may still read, so the connection stays.
+                Phase::Asked if socket.is_ending || self.has_ended => {
+                    self.report_left(socket.id, hands.board);
+                    return Ok(Fate::Stays);
+                }
                 _ => return Ok(Fate::Stays),
             }
         }
@@ -187,7 +204,7 @@ impl Operator {
             self.charge(hands.board);
             return self.respond(socket, &Response::refusal(503, "this node is starting"));
         }
-        self.phase = Phase::Asked;
+        (self.phase, self.is_awaited) = (Phase::Asked, true);
         let (conn, from, admission) =
             (socket.id, socket.address.clone(), hands.security.admission(socket));
         hands.events.push_back(Event::Search { conn, from, admission, request });
@@ -196,6 +213,7 @@ impl Operator {
     fn respond(&mut self, socket: &mut Socket, response: &Response) {
         let (bytes, is_last) = self.session.respond(response);
         socket.push(bytes);
+        self.is_awaited = false;
         self.phase = if is_last { Phase::LeadershipTransfer } else { Phase::Answered };
     }
 }

@@ -12,7 +12,7 @@ use phantom_wire::resp::{Binding, Command, LaneId, Mode, RespSession, Shared, Us
 
 use super::ending::Ending;
 use super::socket::Socket;
-use super::{Conn, Connections, Fate, Hands, Part, WRITE_BYTES_A_TURN};
+use super::{Channel, Conn, Connections, Fate, Hands, Part, WRITE_BYTES_A_TURN};
 use crate::net::{ConnId, Net};
 use crate::traffic::Event;
 
@@ -48,6 +48,8 @@ pub enum RespCommand {
     SetFull(bool),
     /// Answers `Bindings` with the statement for GET of each key prefix.
     SetBoundGets(u64, Vec<(String, String)>),
+    /// Sends the events of this listener and of search to a new serving process.
+    RouteTo(Arc<Channel>),
 }
 
 /// The state that the listener's connections share.
@@ -57,21 +59,26 @@ pub struct Listener {
     /// The internal sessions of the combiner's lanes.
     lanes: Map<LaneId, KeyAccess>,
     /// The catalog version at which the bindings were last compared.
-    catalog_version: u64,
+    pub catalog_version: u64,
     /// How often the bindings have changed.
     changes: u64,
 }
 
 impl Listener {
     /// Reads the bindings if the catalog has changed. Returns an event if they have too.
-    fn refresh(&mut self, core: &NodeCore) -> Option<RespEvent> {
+    pub fn refresh(&mut self, core: &NodeCore) -> Option<RespEvent> {
         let bindings = core.key_bindings(&mut self.catalog_version)?;
         if bindings == self.shared.bindings {
             return None;
         }
-        (self.shared.bindings, self.shared.bound_gets) = (bindings.clone(), Map::new());
+        (self.shared.bindings, self.shared.bound_gets) = (bindings, Map::new());
         self.changes += 1;
-        Some(RespEvent::Bindings(self.changes, bindings))
+        Some(self.bindings())
+    }
+
+    /// The event that reports the current bindings.
+    pub fn bindings(&self) -> RespEvent {
+        RespEvent::Bindings(self.changes, self.shared.bindings.clone())
     }
 }
 
@@ -195,6 +202,11 @@ impl RespClient {
         hands.events.extend(commands.map(|it| Event::Resp(RespEvent::Commands(id, it))));
     }
 
+    /// Whether its opening was reported, so that the serving process has state for it.
+    pub fn is_reported(&self) -> bool {
+        self.reported != Reported::Nothing
+    }
+
     /// The internal session that runs its statements, if it has one.
     pub fn sql_session(&self) -> Option<SessionId> {
         self.access.session()
@@ -264,6 +276,7 @@ impl Connections {
                 self.resp.shared.bound_gets = texts.map(|(it, text)| (it, text.into())).collect();
             }
             RespCommand::SetBoundGets(..) => {}
+            RespCommand::RouteTo(channel) => self.route_to(net, channel, now),
         }
     }
 

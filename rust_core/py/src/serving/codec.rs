@@ -1,0 +1,161 @@
+//! The CBOR on the sockets of a serving process. A frame is an array of events or commands.
+//!
+//! An event has the fields of its tuple in `Reactor.take_events`. A command is the name of a method
+//! of `Reactor` or `Resp`, followed by its arguments. Payloads are copied, never decoded.
+
+use std::convert::Infallible;
+
+use minicbor::decode::Error;
+use minicbor::{Decoder, Encoder};
+use phantom_base::{GroupId, NodeId};
+use phantom_reactor::connections::{Message, RespCommand, RespEvent};
+use phantom_reactor::net::ConnId;
+use phantom_reactor::traffic::{Command, Event};
+use phantom_wire::http::Response;
+
+use crate::reactor::trust_of;
+use crate::resp::{Resp, binding_fields, mode_of};
+
+type Out<'a> = Encoder<&'a mut Vec<u8>>;
+type Written = Result<(), minicbor::encode::Error<Infallible>>;
+
+const WRITES: &str = "a Vec takes every write";
+/// The operations on sessions (`rust_core/node/src/session/own/control.rs`).
+const OPEN: u8 = 0;
+const CLOSE: u8 = 2;
+
+/// Appends a batch of messages.
+pub fn encode(batch: &[Message], into: &mut Vec<u8>) {
+    let out = &mut Encoder::new(into);
+    out.array(batch.len() as u64).expect(WRITES);
+    batch.iter().try_for_each(|message| write(message, out)).expect(WRITES);
+}
+
+fn write(message: &Message, out: &mut Out<'_>) -> Written {
+    match message {
+        Message::CatalogVersion(version) => out.encode(("catalog_version", version)),
+        Message::SearchLeft(conn) => out.encode(("search_left", conn.number())),
+        Message::Event(Event::Resp(event)) => return write_resp(event, out),
+        Message::Event(Event::Core(it)) => out.array(2)?.str("node")?.bytes(it),
+        Message::Event(Event::Control(peer, it)) => {
+            out.array(3)?.str("control")?.u32(peer.0)?.bytes(it)
+        }
+        Message::Event(Event::Ended(token, it) | Event::Results(token, it)) => {
+            out.array(3)?.str("ended")?.u64(*token)?.bytes(it)
+        }
+        Message::Event(Event::Search { conn, from, admission, request: it }) => {
+            let (trust, said) = trust_of(admission.clone());
+            out.array(10)?.str("search")?.u64(conn.number())?.str(from)?.str(trust)?.str(&said)?;
+            out.str(&it.method)?.str(&it.path)?.str(&it.query)?.encode(&it.headers)?.bytes(&it.body)
+        }
+        Message::Event(event) => unreachable!("{event:?} is for the control plane"),
+    }
+    .map(drop)
+}
+
+fn write_resp(event: &RespEvent, out: &mut Out<'_>) -> Written {
+    match event {
+        RespEvent::Opened(conn, from, admission) => {
+            let (trust, said) = trust_of(admission.clone());
+            out.encode(("resp_opened", conn.number(), from, trust, said))
+        }
+        RespEvent::Commands(conn, commands) => {
+            out.array(3)?.str("resp_commands")?.u64(conn.number())?.array(commands.len() as u64)?;
+            for words in commands {
+                out.array(words.len() as u64)?;
+                words.iter().try_for_each(|word| out.bytes(word).map(drop))?;
+            }
+            Ok(out)
+        }
+        RespEvent::Ended(conn) => out.encode(("resp_ended", conn.number())),
+        RespEvent::Closed(conn) => out.encode(("resp_closed", conn.number())),
+        RespEvent::Bindings(number, bindings) => {
+            let bindings: Vec<_> = bindings.iter().cloned().map(binding_fields).collect();
+            out.encode(("resp_bindings", number, bindings))
+        }
+    }
+    .map(drop)
+}
+
+/// The effects of a frame from the serving process.
+#[derive(Default)]
+pub struct Batch {
+    pub commands: Vec<Command>,
+    /// The tags of the peer messages that the process receives from now on.
+    pub tags: Option<Vec<Vec<u8>>>,
+    /// The answer to a query; empty if there was none.
+    pub answer: Vec<u8>,
+}
+
+impl Batch {
+    /// Decodes a frame. Queries, and commands on the uses of keys, are executed at once.
+    pub fn decode(frame: &[u8], resp: &Resp) -> Result<Self, Error> {
+        let (input, mut batch) = (&mut Decoder::new(frame), Self::default());
+        for _ in 0..input.array()?.unwrap_or(0) {
+            input.array()?;
+            let out = &mut Encoder::new(&mut batch.answer);
+            let view = || resp.reactor().view().ok_or_else(|| Error::message("no core is open"));
+            match input.str()? {
+                "subscribe" => batch.tags = Some(byte_strings(input)?),
+                "touch" => resp.touch_all(&byte_strings(input)?),
+                "configure" => batch.commands.push(resp.configured(input.bool()?, input.bool()?)),
+                "uses" => _ = out.encode(resp.uses_of(&byte_strings(input)?)).expect(WRITES),
+                "counters" => _ = out.encode(resp.counters()).expect(WRITES),
+                "stats" => _ = out.bytes(&view()?.stats).expect(WRITES),
+                "status" => _ = out.bytes(&view()?.status).expect(WRITES),
+                name => batch.commands.push(command(name, input)?),
+            }
+        }
+        Ok(batch)
+    }
+}
+
+fn command(name: &str, input: &mut Decoder<'_>) -> Result<Command, Error> {
+    let bytes = |input: &mut Decoder<'_>| input.bytes().map(<[u8]>::to_vec);
+    let conn = |input: &mut Decoder<'_>| input.u64().map(ConnId::of);
+    Ok(match name {
+        "sql" => Command::Sql(input.u64()?, bytes(input)?),
+        "search" => {
+            Command::Search(input.u64()?, GroupId(input.u64()?), input.decode()?, bytes(input)?)
+        }
+        "search_indexes" => Command::SearchIndexes(input.u64()?),
+        "barrier" => Command::Barrier(input.u64()?, GroupId(input.u64()?)),
+        "role" => Command::Role(input.u64()?, input.decode()?, input.decode()?),
+        "read_rows" => Command::ReadRows(input.u64()?, GroupId(input.u64()?), bytes(input)?),
+        "distributed_tables" => Command::DistributedTables(input.u64()?),
+        "control" => Command::Control(NodeId(input.u32()?), bytes(input)?),
+        "bulk" => Command::Bulk(NodeId(input.u32()?), bytes(input)?),
+        "respond" => Command::Respond(
+            conn(input)?,
+            Response { status: input.u16()?, headers: input.decode()?, body: bytes(input)? },
+        ),
+        _ => Command::Resp(match name {
+            "reply" => RespCommand::Reply(conn(input)?, bytes(input)?, mode_of(input.decode()?)),
+            "send" => RespCommand::Send(conn(input)?, bytes(input)?),
+            "push" => {
+                let conns = input.decode::<Vec<u64>>()?.into_iter().map(ConnId::of).collect();
+                RespCommand::Push(conns, bytes(input)?)
+            }
+            "close" => RespCommand::Close(conn(input)?),
+            "set_bound_gets" => RespCommand::SetBoundGets(input.u64()?, input.decode()?),
+            _ => return Err(Error::message(format!("{name} is no command"))),
+        }),
+    })
+}
+
+fn byte_strings(input: &mut Decoder<'_>) -> Result<Vec<Vec<u8>>, Error> {
+    (0..input.array()?.unwrap_or(0)).map(|_| input.bytes().map(<[u8]>::to_vec)).collect()
+}
+
+/// The handle of the session that a command opens (`true`) or closes (`false`).
+pub fn session_change(command: &Command) -> Option<(u64, bool)> {
+    let Command::Sql(_, encoded) = command else { return None };
+    let input = &mut Decoder::new(encoded);
+    let (_, operation, handle) = (input.array().ok()?, input.u8().ok()?, input.u64().ok()?);
+    matches!(operation, OPEN | CLOSE).then_some((handle, operation == OPEN))
+}
+
+/// The command that closes a session, and rolls back its transaction.
+pub fn close_session(handle: u64) -> Command {
+    Command::Sql(0, minicbor::to_vec((CLOSE, handle)).expect(WRITES))
+}

@@ -1,0 +1,102 @@
+//! `Serving`: the node's end of the two sockets of one serving process (`phantomdb/core/remote`).
+//!
+//! One socket carries events and commands. On the other, the process waits for the answers to
+//! queries. A thread reads each, so neither involves the node's interpreter.
+
+mod codec;
+
+use std::io::{self, BufReader};
+use std::net::Shutdown;
+use std::os::fd::RawFd;
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+
+use phantom_base::sync::Mutex;
+use phantom_base::{Set, Spawner};
+use phantom_node::runtime::real::RealSpawner;
+use phantom_reactor::connections::{Channel, Message, RespCommand, read_frame, write_frame};
+use phantom_reactor::traffic::{Command, Event};
+use pyo3::prelude::*;
+
+use crate::reactor::{Reactor, own};
+use crate::resp::Resp;
+use codec::Batch;
+
+const READ_BYTES: usize = 64 << 10;
+
+/// The node's end of the sockets of one serving process.
+#[pyclass(frozen, module = "phantomdb._core")]
+pub struct Serving(Arc<Shared>);
+
+struct Shared {
+    resp: Resp,
+    channel: Arc<Channel>,
+    queries: UnixStream,
+    /// The handles of the process's open sessions; `None` once it may post no more commands.
+    sessions: Mutex<Option<Set<u64>>>,
+}
+
+#[pymethods]
+impl Serving {
+    #[new]
+    fn new(reactor: Py<Reactor>, events: RawFd, queries: RawFd, first_token: u64) -> Self {
+        let channel = Channel::open(own(events).into(), first_token, codec::encode, &RealSpawner);
+        let resp = Resp::new(reactor);
+        resp.post(RespCommand::RouteTo(Arc::clone(&channel)));
+        let (queries, sessions) = (own(queries).into(), Mutex::new(Some(Set::new())));
+        let shared = Arc::new(Shared { resp, channel, queries, sessions });
+        for (name, is_queries) in [("serving-in", false), ("serving-queries", true)] {
+            let it = Arc::clone(&shared);
+            let read = move || {
+                // The process ends when its sockets close, and its supervisor reports that.
+                let _ = it.read(if is_queries { &it.queries } else { it.channel.socket() });
+                it.shut_down();
+            };
+            RealSpawner.spawn(name, 0, Box::new(read));
+        }
+        Self(shared)
+    }
+
+    fn send(&self, message: &[u8]) {
+        self.0.channel.send(vec![Message::Event(Event::Core(message.to_vec()))]);
+    }
+
+    fn close(&self) {
+        let handles = self.0.sessions.lock().take().unwrap_or_default();
+        self.0.resp.reactor().post(handles.into_iter().map(codec::close_session).collect());
+        self.0.shut_down();
+    }
+}
+
+impl Shared {
+    /// Executes the frames of a socket, until it ends or has an invalid one.
+    fn read(&self, socket: &UnixStream) -> io::Result<()> {
+        let mut input = BufReader::with_capacity(READ_BYTES, socket);
+        loop {
+            let frame = read_frame(&mut input)?;
+            let batch = Batch::decode(&frame, &self.resp).map_err(io::Error::other)?;
+            if let Some(tags) = batch.tags {
+                self.channel.subscribe(tags);
+            }
+            self.post(batch.commands);
+            if !batch.answer.is_empty() {
+                write_frame(socket, &batch.answer)?;
+            }
+        }
+    }
+
+    fn post(&self, commands: Vec<Command>) {
+        let mut sessions = self.sessions.lock();
+        let Some(open) = sessions.as_mut().filter(|_| !commands.is_empty()) else { return };
+        for (handle, is_open) in commands.iter().filter_map(codec::session_change) {
+            _ = if is_open { open.insert(handle) } else { open.remove(&handle) };
+        }
+        // Under the lock, so that no command follows those of `close`.
+        self.resp.reactor().post(commands);
+    }
+
+    fn shut_down(&self) {
+        self.channel.close();
+        let _ = self.queries.shutdown(Shutdown::Both);
+    }
+}
