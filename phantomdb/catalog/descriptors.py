@@ -546,6 +546,11 @@ class Namespace:
     #: `None` is as every database has it.
     access: Access | None = None
 
+    @classmethod
+    def first(cls, oid: int, version: int, name: str) -> "Namespace":
+        """Return a schema's first row. That of `public` keeps the comment it had without a row."""
+        return cls(oid, version, name, "standard public schema" if name == "public" else None)
+
     def encode(self) -> bytes:
         """Write it."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, NAMESPACE, "", self.name]

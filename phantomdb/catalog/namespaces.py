@@ -48,7 +48,7 @@ def _after(name: str, said: Namespace | None, numbers: Sequence[int]) -> Namespa
     """Return the next version of a schema's row, or its first."""
     if said is None:
         [oid] = numbers
-        return Namespace(oid, 1, name)
+        return Namespace.first(oid, 1, name)
     return replace(said, version=said.version + 1)
 
 

@@ -327,6 +327,8 @@ SELECT * FROM rights_z
 
 REVOKE CREATE ON SCHEMA public FROM rights_eve
 
+SELECT obj_description('public'::regnamespace, 'pg_namespace')
+
 DROP VIEW rights_z
 
 DROP VIEW rights_w

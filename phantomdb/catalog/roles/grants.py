@@ -75,7 +75,7 @@ class GrantRights:
             else:
                 kind = "schema"
                 # It may be named twice.
-                found = found or Namespace(numbers[self.names.index(name)], 0, name)
+                found = found or Namespace.first(numbers[self.names.index(name)], 0, name)
             assert found is not None, "what is missing has been refused"
             now = self._changed(name, kind, access, remarks)
             changed = replace(found, access=now, version=found.version + 1)
