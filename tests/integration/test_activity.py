@@ -83,15 +83,9 @@ def test_a_session_ends_what_others_are_at(node: NodeProcess) -> None:
 def test_a_session_of_another_node_is_ended_by_its_pid(shared_cluster: Cluster) -> None:
     with session(shared_cluster.nodes[0]) as db, session(shared_cluster.nodes[1]) as other:
         assert value(db, "SELECT pg_terminate_backend($1::int)", other.info.backend_pid) is True
-
-        def is_ended() -> bool:
-            try:
-                other.execute("SELECT 1")
-            except psycopg.errors.AdminShutdown:
-                return True
-            return False
-
-        wait_until(shared_cluster.nodes[0], "the end of a session", is_ended)
+        # One long statement: between two, libpq would take the error for a notice.
+        with pytest.raises(psycopg.errors.AdminShutdown):
+            other.execute("SELECT pg_sleep(30)")
 
 
 def test_sleepers_hold_up_nobody(node: NodeProcess) -> None:
