@@ -100,9 +100,7 @@ def pause(worker):
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    ("count", "troubles"), [pytest.param(30, 2, marks=pytest.mark.smoke), (500, 20)]
-)
+@pytest.mark.parametrize(("count", "troubles"), [(30, 2), (500, 20)])
 def test_sagas_finish_or_are_undone_while_workers_and_the_leader_die(
     tmp_path, record_property, count, troubles
 ):

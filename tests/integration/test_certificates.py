@@ -280,6 +280,7 @@ def has_said(node: NodeProcess, words: str) -> bool:
     return words in node.log.read_text()
 
 
+@pytest.mark.slow
 def test_a_node_that_does_not_encrypt_joins_nobody(tmp_path: Path) -> None:
     ours = made_certificates(tmp_path)
     with certified_nodes(tmp_path, [ours, ours, None]) as nodes:

@@ -23,7 +23,7 @@ from kit.spread import rows_by_shard, shard_of, start_shard_groups, wait_spread
 from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, text, top_10
 from psycopg import errors
 
-pytestmark = [pytest.mark.citus, pytest.mark.portable(nodes=3)]
+pytestmark = [pytest.mark.slow, pytest.mark.citus, pytest.mark.portable(nodes=3)]
 
 SCHEMA = """
     CREATE EXTENSION IF NOT EXISTS citus;
@@ -108,6 +108,7 @@ def commits_across_shards(node):
 
 
 class TestCitusClusterSetup:
+    @pytest.mark.smoke
     def test_citus_extension_enabled(self, sessions):
         for db in sessions:
             db.execute("CREATE EXTENSION IF NOT EXISTS citus")
@@ -254,6 +255,7 @@ class TestReferenceTablesForce:
                 lambda db=db: rows(db, "SELECT * FROM kinds") == written,
             )
 
+    @pytest.mark.smoke
     @pytest.mark.usefixtures("filled")
     def test_join_distributed_with_reference(self, sessions):
         inner = "SELECT label, count(*) FROM entries JOIN kinds USING (kind) GROUP BY 1"
@@ -317,7 +319,6 @@ class TestShardRebalancing:
                 lambda count=count: has_grown() and len(totals) == count,
             )
 
-    @pytest.mark.slow
     @pytest.mark.timeout(300)
     def test_rebalance_is_online(self, tmp_path, record_property):
         plan = "SELECT shardid, targetport FROM get_rebalance_table_shards_plan('accounts')"
@@ -342,7 +343,6 @@ class TestShardRebalancing:
 
 
 class TestDistributedTransactions:
-    @pytest.mark.slow
     @pytest.mark.destructive
     @pytest.mark.timeout(300)
     def test_two_phase_commit(self, tmp_path):
@@ -383,7 +383,6 @@ class TestDistributedTransactions:
 
 
 class TestCitusPerformance:
-    @pytest.mark.slow
     @pytest.mark.own_nodes
     @pytest.mark.usefixtures("filled")
     def test_parallel_query_execution(self, four_nodes, db, record_property):

@@ -24,8 +24,8 @@ ROOT = Path(__file__).parents[2]
 LANES = ("tidy", "unit", "default", "slow", "fault", "timed")
 #: A file that matches may load the extension, so it has to wait for the build.
 _USES_PACKAGE = re.compile(r"^(from|import) (phantomdb|kit)\b|phantomdb\._core", re.MULTILINE)
-#: The marker that can move a test into a lane from a file of another lane.
-_MARKERS = {"default": "mark.smoke", "slow": "mark.slow", "timed": "mark.timed"}
+#: A file of another lane has tests of one of these lanes only if it has the marker's name.
+_MARKERS = {"default": "smoke", "slow": "slow", "timed": "mark.timed"}
 #: These files hold hundreds of independent tests, which are handed to workers one by one.
 _SPREAD = ("rust_core/", "tests/sql/test_files.py::")
 

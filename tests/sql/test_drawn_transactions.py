@@ -14,6 +14,7 @@ from dataclasses import replace
 import pytest
 from kit.drawn_transactions import Generator
 from kit.interleaving import Differs, Ended, Script, run
+from kit.marks import slow_except
 
 from phantomdb.client.processes import NodeProcess
 
@@ -23,6 +24,8 @@ SEEDS = int(os.environ.get("PHANTOM_SEEDS", "40"))
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
 #: Seeds that are one test.
 TOGETHER = 20
+#: The first seed of each test.
+BATCHES = slow_except(range(FIRST_SEED, FIRST_SEED + SEEDS, TOGETHER), {FIRST_SEED})
 DISTRIBUTIONS = (
     "SELECT create_distributed_table('parent', 'k', shard_count => 4)",
     "SELECT create_distributed_table('child', 'id', shard_count => 4)",
@@ -47,7 +50,7 @@ def shortened(ports: tuple[int, int], script: Script) -> tuple[Script, list[str]
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("first", range(FIRST_SEED, FIRST_SEED + SEEDS, TOGETHER))
+@pytest.mark.parametrize("first", BATCHES)
 def test_drawn_transactions_have_postgresqls_answers(
     oracle: int, node: NodeProcess, first: int
 ) -> None:
@@ -55,7 +58,7 @@ def test_drawn_transactions_have_postgresqls_answers(
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("first", range(FIRST_SEED, FIRST_SEED + SEEDS, TOGETHER))
+@pytest.mark.parametrize("first", BATCHES)
 def test_drawn_transactions_across_shards_have_postgresqls_answers(
     oracle: int, sharding_node: NodeProcess, first: int
 ) -> None:

@@ -9,6 +9,7 @@ from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster
 from kit.distributing import Distributor, exceptions
 from kit.frontend import Frontend
 from kit.gauges import metric
+from kit.marks import slow_except
 from kit.rebalancing import local_groups
 from kit.rebalancing import run as run_command
 from kit.sqlfile import ask, brief, compare, differences, statements
@@ -110,9 +111,7 @@ def empty_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess
         assert metric(drained, "phantomdb_remote_shard_reads_total") > 0
 
 
-@pytest.mark.parametrize(
-    "name", [it if it in QUICK else pytest.param(it, marks=pytest.mark.slow) for it in FILES]
-)
+@pytest.mark.parametrize("name", slow_except(FILES, QUICK))
 def test_a_node_without_shards_has_postgresqls_answer(
     oracle: int, empty_node: NodeProcess, name: str
 ) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import pytest
 from kit.claimed import CLAIMED
 from kit.frontend import Frontend
+from kit.marks import slow_except
 
 from phantomdb.client.processes import NodeProcess
 
@@ -67,7 +68,7 @@ def differences(both: tuple[Frontend, Frontend], expressions: list[str]) -> list
     return wrong
 
 
-@pytest.mark.parametrize("left", OPERANDS)
+@pytest.mark.parametrize("left", slow_except(OPERANDS, {"i4"}))
 def test_each_operator_is_had_or_refused_as_postgresql_does(
     both: tuple[Frontend, Frontend], left: str
 ) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 import psycopg
 import pytest
 from kit.cluster import running_cluster, session
+from kit.marks import slow_except
 from kit.members import wait_members
 from upgrade import surfaces, workload
 from upgrade.record import psql
@@ -19,6 +20,10 @@ ARCHIVES = sorted(
     if (file.parent / "interface.json").exists()
 )
 SURFACES = sorted(Path(__file__).parent.glob("*/*-surfaces.json"))
+#: The default lane opens only the killed nodes of releases whose surfaces are recorded too.
+QUICK = {
+    file.with_name(name) for file in SURFACES for name in ("killed.tar.xz", "killed-surfaces.json")
+}
 
 
 def extract(archive: Path, folder: Path) -> dict[str, list[str]]:
@@ -65,7 +70,9 @@ def check_rules(node: NodeProcess, schema: str) -> None:
         assert db.execute("SELECT * FROM elsewhere").fetchall() == [(schema,)]
 
 
-@pytest.mark.parametrize("archive", ARCHIVES, ids=lambda file: f"{file.parent.name}-{file.name}")
+@pytest.mark.parametrize(
+    "archive", slow_except(ARCHIVES, QUICK), ids=lambda file: f"{file.parent.name}-{file.name}"
+)
 def test_a_cluster_of_a_release_opens_whole(archive: Path, tmp_path: Path) -> None:
     expected = extract(archive, tmp_path)
     with running_cluster(tmp_path) as cluster:
@@ -96,7 +103,9 @@ def test_a_cluster_of_a_release_is_upgraded_and_then_grows(release: str, tmp_pat
         check_rules(joiner, "logged")
 
 
-@pytest.mark.parametrize("answers", SURFACES, ids=lambda file: f"{file.parent.name}-{file.stem}")
+@pytest.mark.parametrize(
+    "answers", slow_except(SURFACES, QUICK), ids=lambda file: f"{file.parent.name}-{file.stem}"
+)
 def test_keys_documents_vectors_and_sagas_of_a_release_go_on(answers: Path, tmp_path: Path) -> None:
     extract(answers.with_name(answers.name.replace("-surfaces.json", ".tar.xz")), tmp_path)
     with running_cluster(tmp_path, **surfaces.LISTENERS) as cluster:
