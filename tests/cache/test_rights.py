@@ -39,12 +39,13 @@ def test_a_script_of_a_member_publishes(member, raw):
 
 
 @pytest.mark.parametrize("command", ["SUBSCRIBE", "PSUBSCRIBE"])
-def test_a_subscriber_that_loses_its_right_is_closed(member, db, command):
+def test_a_subscriber_that_loses_its_right_is_closed(member, db, raw, command):
     role, subscriber = member
     subscriber(command, "payments")
     db.execute(f"REVOKE phantom_cache FROM {role}")
     with pytest.raises(EOFError):
         subscriber.read()
+    assert raw("PUBLISH", "payments", "private") == ":0"
 
 
 def test_a_subscriber_that_changes_to_a_role_without_the_right_is_closed(cache_node, raw):

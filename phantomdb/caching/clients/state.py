@@ -171,6 +171,7 @@ class Client:
         """Close the connection from another task."""
         self.is_closing = True
         self.end()
+        self.unsubscribe_all()
         self.server.node.resp.close(self.number)
 
     def unsubscribe_all(self) -> None:
