@@ -78,10 +78,10 @@ class Intervals(Ordered):
 
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
         """Merge the states into its reply."""
-        merged = await merge_buckets(self.states(parts), round_)
-        if None in merged:
-            raise illegal(f"the interval of [{self.name}] is too small for the field's values")
         try:
+            merged = await merge_buckets(self.states(parts), round_)
+            if None in merged:
+                raise illegal(f"the interval of [{self.name}] is too small for the field's values")
             buckets = await self._complete(merged, round_)
         except (OverflowError, ValueError):
             raise illegal(f"the buckets of [{self.name}] are out of range") from None
