@@ -26,8 +26,8 @@ LANES = ("tidy", "unit", "default", "slow", "fault", "timed")
 _USES_PACKAGE = re.compile(r"^(from|import) (phantomdb|kit)\b|phantomdb\._core", re.MULTILINE)
 #: A file of another lane has tests of one of these lanes only if it has the marker's name.
 _MARKERS = {"default": "smoke", "slow": "slow", "timed": "mark.timed"}
-#: These files hold hundreds of independent tests, which are handed to workers one by one.
-_SPREAD = ("rust_core/", "tests/sql/test_files.py::")
+#: Hundreds of independent tests begin with each of these, and are handed to workers one by one.
+_SPREAD = ("rust_core/", "tests/sql/test_files.py::test_a_statement_has_postgresqls_answer")
 
 
 @cache

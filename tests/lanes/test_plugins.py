@@ -32,11 +32,12 @@ pytestmark = pytest.mark.slow
 
 
 def test_only_the_sql_files_and_the_crates_are_spread_by_test():
-    def units(file):
-        return len({unit_of_work(f"{file}::{name}") for name in ("a", "b[x::y]", "Class::c")})
+    def units(test):
+        return len({unit_of_work(f"{test}[{case}]") for case in ("a", "b::c")})
 
-    assert units("tests/sql/test_files.py") == units("rust_core/raft/Cargo.toml") == 3
-    assert units("tests/sql/test_plans.py") == 1
+    assert units("tests/sql/test_files.py::test_a_statement_has_postgresqls_answer") == 2
+    assert units("rust_core/raft/Cargo.toml::it/scripts") == 2
+    assert units("tests/sql/test_plans.py::test_joins") == 1
 
 
 @pytest.mark.parametrize("options", [[], ["-n1", "--dist=loadfile"]], ids=["alone", "xdist"])
