@@ -4,7 +4,7 @@
 //! - A request that does not fit fails at once (53200). Nothing waits for memory, so nothing can
 //!   wait for ever.
 //! - Queries reserve in increments (`cover`), which keeps the account off the per-row path.
-//! - The last quarter of the query budget is for the oldest query. Otherwise many queries growing
+//! - The last quarter of the query budget is for the oldest statement, with all its fragments. Otherwise many queries growing
 //!   together could all fail before one finishes.
 //! - The last sixteenth is for small shares: half of it for queries over few rows, all of it for
 //!   one-off reservations (`resize`). Point statements thus keep running beside large queries.
@@ -13,6 +13,8 @@
 //!   even beyond the limit. The caller must state what bounds it.
 //!
 //! The account knows no queries or threads, and a share may be dropped on any thread.
+
+use std::sync::Weak;
 
 use phantom_base::sync::{Arc, AtomicU64, AtomicUsize, Mutex, Ordering};
 use phantom_base::{Error, Result, Set, sqlstate};
@@ -25,6 +27,9 @@ const SMALL_BYTES: usize = 64 << 10;
 const KEPT: usize = 16;
 /// Of what queries may have, one part in so many is kept for the eldest.
 const ELDEST: usize = 4;
+/// The bytes that a task of a parallel query needs even when it spills: its operator's minimum, the
+/// spill buffers, a batch, and rows in flight.
+const TASK_BYTES: usize = 4 << 20;
 /// A query draws an eighth more than it needs, between these, in bytes.
 const STEP_BYTES_MIN: usize = 64 << 10;
 const STEP_BYTES_MAX: usize = 1 << 20;
@@ -48,13 +53,30 @@ struct Line {
     places: Set<u64>,
 }
 
+/// A statement's place in the line, which it leaves on drop.
+#[derive(Debug)]
+struct Place {
+    account: Arc<Account>,
+    number: u64,
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.account.line.lock().places.remove(&self.number);
+    }
+}
+
+/// The place that the fragments of one statement share, while any of them holds it.
+type SharedPlace = Arc<Mutex<Weak<Place>>>;
+
 /// What one holder has drawn. The default is of no account, and never refused.
 #[derive(Debug, Default)]
 pub struct Share {
     account: Option<Arc<Account>>,
     held: usize,
     /// Its place among queries.
-    place: Option<u64>,
+    place: Option<Arc<Place>>,
+    shared_place: Option<SharedPlace>,
 }
 
 /// What a query may hold.
@@ -65,6 +87,7 @@ pub struct QueryMemory {
     pub bytes: usize,
     /// The account; none where nobody shares, as in tests of one query.
     pub account: Option<Arc<Account>>,
+    shared_place: Option<SharedPlace>,
 }
 
 impl Account {
@@ -120,7 +143,7 @@ impl Account {
 
     /// A share that holds nothing yet.
     pub fn share(self: &Arc<Self>) -> Share {
-        Share { account: Some(self.clone()), held: 0, place: None }
+        Share { account: Some(self.clone()), held: 0, place: None, shared_place: None }
     }
 
     /// Draws bytes if less than `most` are held then.
@@ -148,11 +171,19 @@ impl Account {
     }
 
     #[cold]
-    fn take_place(&self) -> u64 {
+    fn take_place(self: &Arc<Self>, shared: Option<&SharedPlace>) -> Arc<Place> {
+        let mut shared = shared.map(|it| it.lock());
+        if let Some(place) = shared.as_ref().and_then(|it| it.upgrade()) {
+            return place;
+        }
         let mut line = self.line.lock();
         line.next += 1;
-        let place = line.next;
-        line.places.insert(place);
+        let number = line.next;
+        line.places.insert(number);
+        let place = Arc::new(Place { account: Arc::clone(self), number });
+        if let Some(shared) = &mut shared {
+            **shared = Arc::downgrade(&place);
+        }
         place
     }
 
@@ -217,11 +248,12 @@ impl Share {
         }
         if let Some(account) = self.account.as_ref().filter(|_| wanted > self.held) {
             if wanted > 2 * STEP_BYTES_MIN && self.place.is_none() {
-                self.place = Some(account.take_place());
+                self.place = Some(account.take_place(self.shared_place.as_ref()));
             }
             let steps = [wanted, bytes].into_iter().filter(|wanted| *wanted >= self.held);
             for wanted in steps {
-                if account.draw_in_line(wanted - self.held, self.place) {
+                if account.draw_in_line(wanted - self.held, self.place.as_ref().map(|it| it.number))
+                {
                     self.held = wanted;
                     return Ok(());
                 }
@@ -251,15 +283,18 @@ impl Share {
     /// Holds nothing.
     pub fn release(&mut self) {
         self.count(0);
-        if let (Some(place), Some(account)) = (self.place.take(), &self.account) {
-            account.line.lock().places.remove(&place);
-        }
+        self.place = None;
     }
 
     /// A share of the same account that holds nothing yet.
     #[must_use]
     pub fn another(&self) -> Self {
-        Self { account: self.account.clone(), held: 0, place: None }
+        Self {
+            account: self.account.clone(),
+            held: 0,
+            place: None,
+            shared_place: self.shared_place.clone(),
+        }
     }
 
     /// Whether it is of an account.
@@ -277,12 +312,29 @@ impl Drop for Share {
 impl QueryMemory {
     /// A bound without an account.
     pub fn alone(bytes: usize) -> Self {
-        Self { bytes, account: None }
+        Self { bytes, account: None, shared_place: None }
+    }
+
+    /// A bound on values, with operators drawing on `account`.
+    pub fn new(bytes: usize, account: Arc<Account>) -> Self {
+        Self { bytes, account: Some(account), shared_place: None }
+    }
+
+    /// The same for one statement with several fragments, which then count as one in the line.
+    #[must_use]
+    pub fn for_fragments(&self) -> Self {
+        Self { shared_place: Some(SharedPlace::default()), ..self.clone() }
+    }
+
+    /// How many more tasks of parallel queries fit now; at least one.
+    pub fn tasks_max(&self) -> usize {
+        self.account.as_ref().map_or(usize::MAX, |it| (it.spare(0) / TASK_BYTES).max(1))
     }
 
     /// A share that holds nothing yet.
     pub fn share(&self) -> Share {
-        self.account.as_ref().map(Account::share).unwrap_or_default()
+        let (account, shared_place) = (self.account.clone(), self.shared_place.clone());
+        Share { account, held: 0, place: None, shared_place }
     }
 }
 
@@ -292,6 +344,19 @@ mod tests {
 
     const LIMIT: usize = 16 << 20;
     const KEPT_BYTES: usize = LIMIT / KEPT;
+
+    #[test]
+    fn all_fragments_of_the_oldest_statement_may_use_its_reserve() {
+        let node = QueryMemory::new(usize::MAX, Account::new(LIMIT));
+        let statement = node.for_fragments();
+        let (mut first, mut second, mut other) =
+            (statement.share(), statement.share(), node.share());
+        first.cover(9 << 20).unwrap();
+        assert!(other.cover(3 << 20).is_err());
+        second.cover(3 << 20).unwrap();
+        drop((first, second));
+        other.cover(13 << 20).unwrap();
+    }
 
     #[test]
     fn what_is_dropped_comes_back_and_what_is_refused_changes_nothing() {

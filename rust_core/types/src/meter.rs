@@ -250,7 +250,7 @@ mod tests {
     #[test]
     fn the_meter_of_a_query_draws_on_the_account_and_gives_back_with_the_next_step() {
         let account = Account::new(1 << 20);
-        let memory = QueryMemory { bytes: 100 << 20, account: Some(account.clone()) };
+        let memory = QueryMemory::new(100 << 20, account.clone());
         let meter = Meter::of_query(&memory, Arc::new(AtomicBool::new(false)));
         assert_eq!(account.held(), 0, "a meter that made nothing holds nothing");
         meter.grow(100 << 10).unwrap();

@@ -225,8 +225,7 @@ impl NodeCore {
         let collection = Collection::new(settings.keep_versions_ns, &replication, &horizon);
         let memory =
             Account::with_spill_files(settings.sql_memory_bytes, Some(Box::new(spills.clone())));
-        let account = Some(Arc::clone(&memory));
-        let of_query = QueryMemory { bytes: QUERY_VALUES_BYTES, account };
+        let of_query = QueryMemory::new(QUERY_VALUES_BYTES, Arc::clone(&memory));
 
         let mut shared = Shared::new(node, engine, catalog.clone(), horizon, of_query.clone());
         shared.commits = commits;

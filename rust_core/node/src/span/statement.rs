@@ -223,7 +223,8 @@ impl Statement {
         let node = &mut *flows.context.node;
         let draws = Draws::of(&mut node.random).at(clock_ms);
         draws.add(self.values.clone());
-        let meter = Meter::of_query(&node.memory, Arc::clone(&self.is_cancelled));
+        let memory = node.memory.for_fragments();
+        let meter = Meter::of_query(&memory, Arc::clone(&self.is_cancelled));
         let has_choice = planned.tables.len() > 1
             || planned.query.has_join()
             || planned.query.analysis.is_some();
@@ -234,7 +235,7 @@ impl Statement {
             parameters: Arc::clone(parameters),
             eval: EvalContext { meter, draws, ..eval.clone() },
             hidden_keys,
-            memory: node.memory.clone(),
+            memory,
             defers: *defers,
             clock: Some(Arc::clone(&node.clock)),
             known: if has_choice { node.catalog.known(&planned.tables, &overlay) } else { vec![] },

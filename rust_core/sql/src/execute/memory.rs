@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn what_operators_reserve_is_drawn_on_the_nodes_account() {
         let account = Account::new(1 << 20);
-        let query = QueryMemory { bytes: usize::MAX, account: Some(account.clone()) };
+        let query = QueryMemory::new(usize::MAX, account.clone());
         let (mut one, mut other) = (Memory::new(&query), Memory::new(&query));
         let (mut sort, mut join) = (Reservation::new("Sort"), Reservation::new("HashJoin"));
         one.resize(&mut sort, 600 << 10).unwrap();

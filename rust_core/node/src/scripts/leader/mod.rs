@@ -210,7 +210,7 @@ impl Scene for LeaderScene {
 
 impl LeaderScene {
     fn shared(engine: &Arc<Engine>, catalog: &Catalog, bytes: usize) -> Shared {
-        let memory = QueryMemory { bytes, account: Some(Account::new(bytes)) };
+        let memory = QueryMemory::new(bytes, Account::new(bytes));
         Shared::new(OWN, Arc::clone(engine), catalog.clone(), Arc::default(), memory)
     }
 

@@ -255,7 +255,7 @@ impl Gather {
                 continue;
             }
             if node == self.here {
-                for sets in deal(&sets, workers_max.min(flows.context.node.runtime.sql_workers())) {
+                for sets in deal(&sets, workers_max.min(self.local_tasks_max(flows))) {
                     self.start_shards(at, sets, flows);
                 }
             } else {
@@ -265,6 +265,11 @@ impl Gather {
                 self.send(node, number, &Request::Run(Box::new(order)));
             }
         }
+    }
+
+    /// The most tasks of one fragment that this node has workers and memory for.
+    fn local_tasks_max(&self, flows: &Flows<'_, '_>) -> usize {
+        flows.context.node.runtime.sql_workers().min(self.input.memory.tasks_max())
     }
 
     /// The number of a fragment's shards on all nodes.
@@ -334,7 +339,7 @@ impl Gather {
         let FragmentPlan { driver, tasks_max, workers_max, .. } = *self.fragment(at);
         let split = self.fragment(at).split.clone();
         let node = &flows.context.node;
-        let workers = tasks_max.min(workers_max).min(node.runtime.sql_workers());
+        let workers = tasks_max.min(workers_max).min(self.local_tasks_max(flows));
         let pieces = if split.is_empty() { 1 } else { workers };
         let ranges = key_ranges(&self.table(driver), pieces, &node.engine);
         let count = ranges.len();

@@ -45,7 +45,7 @@ fn wide() -> Database {
 
 impl Database {
     fn accounted(&self, text: &str, account: &Arc<Account>) -> Result<Fragment> {
-        let memory = QueryMemory { bytes: PLENTY, account: Some(account.clone()) };
+        let memory = QueryMemory::new(PLENTY, account.clone());
         self.fragment_of(text, &[], memory, eval())
     }
 }
