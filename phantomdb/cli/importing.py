@@ -187,12 +187,13 @@ def _in_steps(advance: Callable[[int], None]) -> Callable[[], None]:
 
 
 def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_json: bool) -> None:
-    source, header = plan.layout.source, plan.layout.header
+    source, header, titles = plan.layout.source, plan.layout.header, plan.layout.title_lines
     if as_json:
         found = {
             "encoding": source.encoding,
             "delimiter": source.delimiter,
             "header_line": header.line if header else 0,
+            "title_lines": titles,
         }
         columns = {column.name: column.type_name for column in plan.columns}
         click.echo(
@@ -214,3 +215,6 @@ def _report(plan: Plan, table: str, output: TerminalOutput, *, is_new: bool, as_
     where = f"header on line {header.line}" if header else "no header"
     rows = f"{plan.row_count:,} row{'s' * (plan.row_count != 1)}"
     output.say(f"Imported {rows} into {table} ({form}, {where}).")
+    if titles:
+        lines = ", ".join(map(str, titles))
+        output.say(f"Left out as titles: line{'s' * (len(titles) > 1)} {lines}.")

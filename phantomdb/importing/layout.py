@@ -55,15 +55,15 @@ class Layout:
     columns: tuple[Column | None, ...]
     #: The places of cells that have no name, and so must be blank.
     unnamed: tuple[int, ...]
+    #: The lines of the rows above the header and the data, which are not imported.
+    title_lines: tuple[int, ...] = ()
 
     def rows(self) -> Iterator[Row]:
         """Yield the rows of data, each with a cell for every column. Raises `BadFile`."""
         held: deque[Row] = deque()
         skipped = self.options.skip_last
-        header = self.header and self.header.cells
         for row in self.source.rows():
-            # Joined files and printed reports repeat their header.
-            if row.line >= self.first_line and row.cells != header:
+            if row.line >= self.first_line and not self._repeats_header(row):
                 held.append(row)
             if len(held) > (1 if skipped is None else skipped):
                 yield self._checked(held.popleft())
@@ -75,6 +75,17 @@ class Layout:
                     hint="Leave it out with --skip-last 1, or import it with --skip-last 0.",
                 )
             yield self._checked(held[0])
+
+    def _repeats_header(self, row: Row) -> bool:
+        """Joined files and printed reports repeat their header. A single name may be a value."""
+        if self.header is None or row.cells != self.header.cells:
+            return False
+        if row.filled == 1 and self.options.header_line is None:
+            raise BadFile(
+                f"line {row.line} equals the header, and may repeat it or be data",
+                hint=f"Import it with --header-line {self.header.line}, or delete the line.",
+            )
+        return row.filled > 1
 
     def _checked(self, row: Row) -> Row:
         width, count = len(self.columns), len(row.cells)
@@ -103,6 +114,8 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
     """
     sample = source.sample()
     header = _header(sample, table, options)
+    if header is not None and options.header_line is None:
+        _check_titles(sample, header)
     first = header or _first_of_data(sample)
     if len(first.cells) > 1 and all(it != it.strip() for it in first.cells[1:] if it):
         source = replace(source, is_padded=any(first.cells[1:]))
@@ -128,7 +141,9 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
     if not any(columns):
         raise BadFile("no column of the file is left to import")
     unnamed = tuple(at for at, name in enumerate(names) if not name and "" not in ignored)
-    return Layout(source, options, header, first.line + bool(header), columns, unnamed)
+    first_line = header.line + 1 if header else _first_line_of_data(sample, first, options)
+    titles = tuple(row.line for row in sample if row.line < min(first.line, first_line))
+    return Layout(source, options, header, first_line, columns, unnamed, titles)
 
 
 def _column(name: str, table: Sequence[Column] | None, line: int) -> Column:
@@ -154,6 +169,26 @@ def _first_of_data(sample: Sequence[Row]) -> Row:
     return next(row for row in sample if len(row.cells) > 1 or width == 1)
 
 
+def _first_line_of_data(sample: Sequence[Row], first: Row, options: Options) -> int:
+    """Return where a file without a header begins. A short row of data is no title."""
+    above = (row for row in sample if row.line < first.line)
+    short = (row for row in above if options.fills_short_rows or is_value(row.cells[0]))
+    return next(short, first).line
+
+
+def _check_titles(sample: Sequence[Row], header: Row) -> None:
+    """Raise `BadFile` if a row above the header, which would be left out, looks like data."""
+    for row in sample[: sample.index(header)]:
+        is_full = 2 * row.filled > header.filled
+        has_only_values = all(is_value(cell) for cell in row.cells if cell.strip())
+        if len(row.cells) >= header.filled and (is_full or has_only_values):
+            raise BadFile(
+                f"line {header.line} may be the header, but line {row.line} above it may be data",
+                hint=f"--header-line {header.line} leaves out the lines above it, and "
+                "--header-line 0 imports all lines.",
+            )
+
+
 def _header(sample: Sequence[Row], table: Sequence[Column] | None, options: Options) -> Row | None:
     if options.header_line == 0:
         return None
@@ -166,7 +201,9 @@ def _header(sample: Sequence[Row], table: Sequence[Column] | None, options: Opti
     if table is None:
         return _header_by_shape(sample)
     best = max(sample, key=lambda row: known_names(row, table))
-    if 2 * known_names(best, table) >= best.filled or known_names(best, table) > 1:
+    known = known_names(best, table)
+    # One name among numbers or dates is rather a value of a row.
+    if known > 1 or (2 * known >= best.filled and not any(map(is_value, best.cells))):
         return best
     first = _first_of_data(sample)
     named = [_column(it, table, first.line) for it in options.columns if _is_in(it, table)]

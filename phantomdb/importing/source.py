@@ -4,13 +4,14 @@ import codecs
 import csv
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
+from phantomdb.importing.codepages import WESTERN, check_western
 from phantomdb.importing.options import BadFile, Options
 
 #: How many rows decide the separator and the header.
@@ -20,6 +21,7 @@ VALUE_CHARS_MAX = 1 << 24
 _DELIMITERS = ",;\t|"
 _MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
@@ -34,6 +36,8 @@ _SEPARATOR_LINE = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
 #: What `surrogateescape` makes of undecodable bytes.
 _UNREADABLE = re.compile("[\udc80-\udcff]")
 _BEYOND_ASCII = re.compile("[^\0-\x7f\udc80-\udcff]")
+#: ISO 2022 writes Japanese and Korean in ASCII bytes, after such an escape sequence.
+_ISO_2022 = re.compile(r"\x1b\$[@B()]")
 _ENCODING_HINT = "Name the file's encoding with --encoding, such as utf-8, cp1252 or cp1250."
 
 
@@ -134,24 +138,33 @@ def _encoding(path: Path) -> str:
     even, odd = start[::2].count(0), start[1::2].count(0)
     if max(even, odd) > len(start) // 8:
         return "utf-16-be" if even > odd else "utf-16-le"
+    return _encoding_of_lines(path)
+
+
+def _encoding_of_lines(path: Path) -> str:
+    """Choose between UTF-8 and cp1252. Raises `BadFile` for a mixture or another code page."""
+    unicode = unreadable = mixed = 0
     with path.open(encoding="utf-8", errors="surrogateescape", newline="") as file:
-        return _encoding_of_lines(file)
-
-
-def _encoding_of_lines(lines: Iterable[str]) -> str:
-    """Choose between UTF-8 and cp1252, for lines that were read as UTF-8."""
-    first: dict[str, int] = {}
-    for number, line in enumerate(lines, start=1):
-        if line.isascii():
-            continue
-        if _UNREADABLE.search(line):
-            first.setdefault("cp1252", number)
-        elif _BEYOND_ASCII.search(line):
-            first.setdefault("utf-8", number)
-    if len(first) > 1:
-        message = f"line {first['utf-8']} is UTF-8, but line {first['cp1252']} is not"
+        for number, line in enumerate(file, start=1):
+            if "\x1b" in line and _ISO_2022.search(line):
+                message = f"line {number} has an escape sequence of ISO 2022, such as iso2022_jp"
+                raise BadFile(message, hint=_ENCODING_HINT)
+            if line.isascii():
+                continue
+            if _UNREADABLE.search(line):
+                unreadable = unreadable or number
+                mixed = mixed or (number if _BEYOND_ASCII.search(line) else 0)
+            else:
+                unicode = unicode or number
+    if not unreadable:
+        return "utf-8"
+    if unicode:
+        message = f"line {unicode} is UTF-8, but line {unreadable} is not"
         raise BadFile(message, hint=_ENCODING_HINT)
-    return next(iter(first), "utf-8")
+    check_western(path)
+    if mixed:
+        raise BadFile(f"line {mixed} is only partly UTF-8", hint=_ENCODING_HINT)
+    return WESTERN
 
 
 def _delimiter(source: Source, known: Callable[[Row], int]) -> str:

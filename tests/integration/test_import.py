@@ -21,6 +21,7 @@ def test_a_table_is_created_only_on_request(node: NodeProcess, tmp_path: Path) -
     assert "--create" in run(node, file, '"New Sales"').stderr
     result = json.loads(run(node, file, '"New Sales"', "--create", "--json").stdout)
     assert result["columns"] == {"order_no": "int8", "x_drop": "text", "sum": "numeric"}
+    assert result["title_lines"] == [1]
     with session(node) as db:
         rows = db.execute('SELECT order_no, x_drop, sum::text FROM "New Sales"').fetchall()
         db.execute('DROP TABLE "New Sales"')

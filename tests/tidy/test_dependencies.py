@@ -25,6 +25,7 @@ RUST = {line["name"]: line for line in LINES["rust"]}
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 #: What may be in a node. An expression is allowed if some choice of it is.
 ALLOWED = {
+    "0BSD",
     "Apache-2.0",
     "BSD-2-Clause",
     "BSD-3-Clause",

@@ -141,3 +141,79 @@ def test_a_new_table_gets_types_that_lose_nothing(tmp_path: Path) -> None:
     )
     types = [column.type_name for column in plan_of(tmp_path, data, None).columns]
     assert types == ["text", "int8", "numeric", "timestamp", "timestamptz", "bool", "text"]
+
+
+WORDS = [Column("word", "text")]
+
+
+@pytest.mark.parametrize(
+    ("data", "table", "message", "decision", "count"),
+    [
+        ("apple\nbook\nword\nzebra", WORDS, "line 1 above", {"header_line": 0}, 4),
+        ("Words\n\nword\nzebra", WORDS, "line 1 above", {"header_line": 3}, 1),
+        ("apple\n\nbook\ncloud", None, "line 1 may", {"header_line": 0}, 3),
+        ("word\napple\nword\nzebra", WORDS, "line 3 equals", {"header_line": 1}, 3),
+        ("1,Ann\nid,full_name\n2,Bo", TABLE, "line 1 above", {"header_line": 2}, 1),
+        ("7,,\nid,full_name,price\n2,Bo,1", TABLE, "line 1 above", {"header_line": 2}, 1),
+        ("a,,1\nb,c,d\ne,f,2", None, "line 1 above", {"header_line": 0}, 3),
+        ("7\n1,a,2,\n2,b,3,", TABLE, "line 1 has only", {"fills_short_rows": True}, 3),
+    ],
+)
+def test_no_row_that_may_be_data_is_left_out_as_a_title_or_header(
+    tmp_path: Path, data, table, message: str, decision, count: int
+) -> None:
+    with pytest.raises(BadFile, match=message):
+        plan_of(tmp_path, data, table)
+    assert plan_of(tmp_path, data, table, **decision).row_count == count
+
+
+def test_a_value_that_equals_a_name_does_not_make_its_row_the_header(tmp_path: Path) -> None:
+    plan = plan_of(tmp_path, "1,price\n2,Bo", TABLE, columns=("id", "full_name"))
+    assert list(plan.rows()) == [["1", "price"], ["2", "Bo"]]
+
+
+@pytest.mark.parametrize(
+    ("encoding", "word"),
+    [
+        ("cp1251", "Ирина"),
+        ("koi8-r", "Казань"),
+        ("cp1253", "Αθήνα"),
+        ("cp1250", "Wałęsa"),
+        ("cp1250", "Dvořák"),
+        ("cp1250", "Łukasz"),
+        ("cp1254", "Eskişehir"),
+        ("cp1257", "Bērziņš"),
+        ("cp932", "東京"),
+        ("cp850", "Müller"),
+        ("mac-roman", "Málaga"),
+        ("iso2022_jp", "東京"),
+    ],
+)
+def test_another_code_page_is_not_read_as_cp1252(tmp_path: Path, encoding: str, word: str) -> None:
+    data = ("word\n" + "plain\n" * 2_000 + word).encode(encoding)
+    with pytest.raises(BadFile, match="line 2002 ") as refusal:
+        plan_of(tmp_path, data, WORDS)
+    assert "--encoding" in refusal.value.hint
+    assert list(plan_of(tmp_path, data, WORDS, encoding=encoding).rows())[-1] == [word]
+
+
+def test_a_doubt_about_the_code_page_shows_the_readings(tmp_path: Path) -> None:
+    with pytest.raises(BadFile) as refusal:
+        plan_of(tmp_path, b"word\n" + "Ирина Казань".encode("cp1251"), WORDS)
+    assert "'Ирина' in cp1251" in refusal.value.hint
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Müller aus Köln in der Straße",
+        "crème brûlée à Orléans chez François",
+        "José Muñoz de Málaga compró más jamón en España",
+        "João de São Paulo",
+        "Søren fra Århus",
+        "It\u2019s \u201cquoted\u201d",
+        "5 € or £4 at 20°C per m²",
+    ],
+)
+def test_western_text_needs_no_option(tmp_path: Path, text: str) -> None:
+    assert list(plan_of(tmp_path, f"word\n{text}".encode("cp1252"), WORDS).rows()) == [[text]]
