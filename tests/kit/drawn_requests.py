@@ -138,11 +138,9 @@ def query(random: Random, depth: int = 2) -> dict:
     if not depth or random.random() < 0.6:
         return random.choice(leaves)
     a, b, c = (query(random, depth - 1) for _ in range(3))
-    # An excluded phrase fails a debug assertion of tantivy, which test builds enable.
-    excluded = [] if "match_phrase" in str(c) else c
     return random.choice(
         [
-            {"bool": _some(random, must=a, filter=[b], must_not=excluded) | {"should": [a, c]}},
+            {"bool": _some(random, must=a, filter=[b], must_not=c) | {"should": [a, c]}},
             {"dis_max": {"queries": [a, b], "tie_breaker": 0.5, "boost": 1e30}},
             {"constant_score": {"filter": a, "boost": 1e30}},
         ]
