@@ -109,6 +109,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses Redis writes, because maxmemory is exceeded"
           runbook: runbooks.md#the-cache-is-full
+      - alert: PhantomDBServingRestarts
+        expr: increase(phantomdb_serving_restarts_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has restarted the process that serves Redis and search"
+          runbook: runbooks.md#the-serving-process-restarts
       - alert: PhantomDBSqlMemory
         expr: increase(phantomdb_sql_memory_refused_total[5m]) > 0
         for: 10m

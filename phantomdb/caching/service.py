@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
+from dataclasses import asdict
 
 import trio
 
@@ -11,7 +12,6 @@ from phantomdb.base.world import Random
 from phantomdb.caching.broker import Broker
 from phantomdb.caching.clients import dispatch
 from phantomdb.caching.clients.logins import Logins
-from phantomdb.caching.clients.server import totals
 from phantomdb.caching.clients.state import Client, Server
 from phantomdb.caching.commands import execute
 from phantomdb.caching.commands.table import Args
@@ -51,7 +51,13 @@ class CacheService:
     """Serves the Redis clients of one node."""
 
     def __init__(
-        self, node: Node, random: Random, linked: Callable[[], Collection[int]], *, port: int
+        self,
+        node: Node,
+        random: Random,
+        linked: Callable[[], Collection[int]],
+        *,
+        port: int,
+        is_restart: bool,
     ) -> None:
         """`linked` returns the connected peers that read the cache's control messages."""
         self._node = node
@@ -60,7 +66,7 @@ class CacheService:
         pool, waiters, broker = Pool(node, ""), Waiters(peers), Broker(peers, node.resp.push)
         tables = Tables(pool)
         # Clients may still hold misses from before a restart.
-        misses = Misses(trio.current_time() + FILL_S * (node.incarnation > 1))
+        misses = Misses(trio.current_time() + FILL_S * is_restart)
         store = Store(
             tables,
             Bindings(pool, misses),
@@ -128,15 +134,15 @@ class CacheService:
                 client.end()
                 client.unsubscribe_all()
 
-    def stats(self) -> dict[str, int]:
-        """Return the counts for metrics."""
+    def stats(self) -> tuple[dict[str, int], dict[str, int]]:
+        """Return this process's counters and gauges, for metrics."""
         server = self._server
         gauges = {
             "clients": len(server.clients),
             "blocked_clients": server.waiters.count,
             "full": int(server.store.is_full),
         }
-        return {f"resp_{name}": count for name, count in (totals(server) | gauges).items()}
+        return asdict(server.store.counts), gauges
 
     async def _greet(self, client: Client) -> None:
         with suppress(PhantomError):

@@ -43,8 +43,6 @@ class Control:
         self._switcher = switcher
         self._reports = reports
         self._disks = disks
-        #: Set on a node with a Redis listener.
-        self.on_cache_message: Callable[[int, CacheRequest | CacheAnswer], None] = lambda *_: None
         self.on_catalog_message: Callable[[int, CatalogMessage], None] = lambda *_: None
         self.on_search_message: Callable[[int, SearchPart], None] = lambda *_: None
 
@@ -71,8 +69,8 @@ class Control:
                 self.on_search_message(peer, part)
             case CatalogWanted() | CatalogApplied() as barrier:
                 self.on_catalog_message(peer, barrier)
-            case CacheRequest() | CacheAnswer() as for_cache:
-                self.on_cache_message(peer, for_cache)
+            case CacheRequest() | CacheAnswer():
+                pass  # They go to the serving process, while the node has one with a cache.
             case other if isinstance(other, SnapshotMessage):
                 self._snapshots.on_message(peer, other)
             case _:

@@ -1,7 +1,7 @@
 """The web console: read-only pages under `/ui` on the admin listener.
 
 ```text
-service    routes and authenticates requests, and sets the security headers
+service    routes and authenticates requests, and passes the control plane's facts to the child
 pages      the list of pages, and the facts that each one loads
 sources    reads facts from admin routes, SQL and the node, each under a time limit
 queries    the facts that come from SQL

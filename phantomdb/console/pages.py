@@ -8,7 +8,7 @@ from typing import Any
 
 from phantomdb.catalog.keys import ROWS_GROUP
 from phantomdb.cluster.availability.roster import AWAY
-from phantomdb.console import charts, queries, shard_map, surfaces
+from phantomdb.console import charts, queries, rendering, shard_map, surfaces
 from phantomdb.console.problems import Advisor, Problem, worst_first
 from phantomdb.console.sources import FIRST_DATABASE, Json, Missing, Sources, attempt, gather
 
@@ -41,7 +41,7 @@ class Page:
             yield from advisor.of_cluster()
             for name, (_, find) in _STATUS.items():
                 yield from find(advisor, status[name]) if status[name] else ()
-            yield from advisor.of_cache(sources.facts.cache_stats())
+            yield from advisor.of_cache(sources.cache_stats)
             yield from status.get("problems", ())
 
         return status | {
@@ -72,8 +72,8 @@ async def _overview(sources: Sources, _: Advisor) -> Json:
     decisions = partial(sources.route, "/v1/decisions", f"limit={_RECENT_DECISIONS}")
     return _shares(sources) | {
         "decisions": await attempt(decisions),
-        "charts": charts.overview(list(sources.samples.recent)),
-        "stats": sources.node.stats(),
+        "charts": charts.overview(sources.samples()),
+        "stats": sources.stats,
         "job": sources.job(),
     }
 
@@ -120,7 +120,7 @@ async def _statements(sources: Sources, advisor: Advisor) -> Json:
     reads = {"sessions": queries.sessions, "locks": queries.locks}
     found = await gather({name: partial(read, sources) for name, read in reads.items()})
     return found | {
-        "stats": sources.node.stats(),
+        "stats": sources.stats,
         "problems": advisor.of_activity(found["sessions"] or []),
     }
 
@@ -149,7 +149,7 @@ async def _search(sources: Sources, advisor: Advisor) -> Json:
     reads = {"indexes": surfaces.indexes, "cache": surfaces.cache}
     found = await gather({name: partial(read, sources) for name, read in reads.items()})
     problems = advisor.of_indexes(found["indexes"] or [])
-    return found | {"counts": sources.facts.cache_stats(), "problems": problems}
+    return found | {"counts": sources.cache_stats, "problems": problems}
 
 
 async def _backups(_sources: Sources, _: Advisor) -> Json:
@@ -168,3 +168,9 @@ PAGES = {
     "search": Page("Search and cache", "search", _search, refresh_s=10),
     "backups": Page("Backups and regions", "backups", _backups),
 }
+
+
+async def render(sources: Sources) -> bytes:
+    """Return the page that was requested."""
+    page = PAGES[sources.page]
+    return rendering.render(page.template, await page.values(sources))

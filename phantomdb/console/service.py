@@ -4,19 +4,27 @@
 - Every page needs `phantom_monitor`. Without a quorum, the node's own catalog decides the login.
 - A page may load nothing but this node's style sheet, script and icon.
 
-A node loads Jinja2 and the pages with the first request, so that it starts without them.
+The control plane checks the login, and the serving process renders the page. Each loads Jinja2
+with the first request, so that a node starts without it.
 """
 
+import json
 import logging
-from dataclasses import replace
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import astuple, dataclass, replace
+from functools import partial
 
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.base.world import Address
+from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.cluster.rebalancing import display
+from phantomdb.cluster.rebalancing.survey import Survey
 from phantomdb.console.samples import Samples
-from phantomdb.console.sources import NodeFacts, Sources
+from phantomdb.console.sources import NEEDS_QUORUM
 from phantomdb.core.events import HttpRequest
-from phantomdb.serve.admin.calls import Call, Response
-from phantomdb.serve.admin.dispatch import refusal
+from phantomdb.serve.admin import patroni
+from phantomdb.serve.admin.calls import Call, Response, Services
+from phantomdb.serve.admin.dispatch import ROUTES, refusal
 from phantomdb.serve.admin.login import (
     Guesses,
     NoLogin,
@@ -26,6 +34,7 @@ from phantomdb.serve.admin.login import (
     is_trusted,
     log_in,
 )
+from phantomdb.serve.health import Health
 
 logger = logging.getLogger(__name__)
 
@@ -41,6 +50,34 @@ _HEADERS = (
     ("cache-control", "no-store"),
 )
 _HTML = "text/html; charset=utf-8"
+#: The keys of `pages.PAGES`, which only the serving process loads.
+PAGE_NAMES = (
+    "",
+    "nodes",
+    "shards",
+    "tables",
+    "statements",
+    "balancing",
+    "sagas",
+    "search",
+    "backups",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class NodeFacts:
+    """The parts of an open node that the console uses."""
+
+    services: Services
+    health: Health
+    #: Collects the newest counts for `cache_stats`.
+    refresh_stats: Callable[[], Awaitable[None]]
+    #: Returns the counts of the Redis listener; none if the node has no such listener.
+    cache_stats: Callable[[], dict[str, int]]
+    #: Renders a page in the serving process, given the result of `_describe`, and `_route`.
+    render: Callable[
+        [Mapping[str, object], Callable[[str, str], Awaitable[bytes]]], Awaitable[bytes]
+    ]
 
 
 class Console:
@@ -68,14 +105,14 @@ class Console:
         return replace(response, headers=response.headers + _HEADERS)
 
     async def _answer(self, request: HttpRequest, guesses: Guesses) -> Response:
-        from phantomdb.console import pages, rendering  # noqa: PLC0415
+        from phantomdb.console import rendering  # noqa: PLC0415
 
         name = request.path.removeprefix("/ui").strip("/")
         if request.method not in ("GET", "HEAD", "OPTIONS"):
             return replace(_notice(405, "The console is read-only"), headers=(("allow", "GET"),))
         if name in rendering.STATIC:
             return Response(200, rendering.static(name), rendering.STATIC[name])
-        if name not in pages.PAGES:
+        if name not in PAGE_NAMES:
             return _notice(404, "There is no such page")
         if self._facts is None:
             hint = "`/readiness` says what it is waiting for."
@@ -89,9 +126,52 @@ class Console:
             role, wanted = caller.role.replace('"', '""'), Power.MONITOR.role
             hint = f'As a superuser, run `GRANT {wanted} TO "{role}"`; create that role if needed.'
             raise NotAllowed(f'role "{caller.role}" is not a member of {wanted}', hint=hint)
-        sources = Sources(Call(request, caller, services), self._facts, self._samples)
-        page = pages.PAGES[name]
-        return Response(200, rendering.render(page.template, await page.values(sources)), _HTML)
+        await self._facts.refresh_stats()
+        call = Call(request, caller, services)
+        visit = _describe(name, call, self._facts, self._samples)
+        return Response(200, await self._facts.render(visit, partial(_route, call)), _HTML)
+
+
+def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> dict[str, object]:
+    """Return what `Sources` needs to know of the request and the cluster, as plain values."""
+    survey = call.services.rebalancing.survey
+    job, placements = survey.store.state.job, survey.store.placements
+    name_of = survey.membership.nodes.name_of
+    cluster = bytes(patroni.cluster(facts.health).body)
+    return {
+        "page": page,
+        "role": call.caller.role,
+        "is_trusted": call.caller.login == "trust",
+        "is_superuser": call.caller.is_superuser,
+        "query": call.request.query,
+        "cluster": cluster,
+        "has_quorum": _has_quorum(survey),
+        "job": display.describe_job(survey, job) if job else None,
+        "placed": {
+            group: (
+                placements[group].family if group in placements else SYSTEM_GROUP,
+                [name_of(node) for node in survey.holders(group)],
+            )
+            for group in (it["id"] for it in json.loads(cluster)["groups"])
+        },
+        "samples": [astuple(it) for it in samples.recent] if not page else [],
+        "stats": call.services.node.stats(),
+        "cache_stats": facts.cache_stats(),
+    }
+
+
+async def _route(call: Call, path: str, query: str) -> bytes:
+    """Return the JSON of an admin route, if the caller has its usual role."""
+    power, handler = ROUTES["GET", path]
+    call.caller.needs(power)
+    if not _has_quorum(call.services.rebalancing.survey):
+        raise NoLeader(NEEDS_QUORUM)
+    request = replace(call.request, method="GET", path=path, query=query, body=b"")
+    return bytes((await handler(replace(call, request=request))).body)
+
+
+def _has_quorum(survey: Survey) -> bool:
+    return {SYSTEM_GROUP, ROWS_GROUP} <= survey.leaders().keys()
 
 
 def _notice(status: int, message: str, hint: str = "", *, refresh_s: int = 0) -> Response:

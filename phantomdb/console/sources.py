@@ -1,4 +1,4 @@
-"""Reads the facts of one request.
+"""Reads the facts of one request, in the serving process.
 
 - Facts of the admin API come from its own handlers, which require their usual role.
 - SQL runs as the caller, so it shows what that role could query anyway.
@@ -7,26 +7,21 @@
 
 import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 from urllib.parse import parse_qsl
 
 import trio
 
 from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.catalog.descriptors import Table
-from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
-from phantomdb.cluster.rebalancing import display
-from phantomdb.console.samples import Samples
+from phantomdb.console.samples import Sample
 from phantomdb.console.shard_map import Group
+from phantomdb.core import Node
 from phantomdb.core.sql import Parameter
-from phantomdb.search.shards.peers import Peers
-from phantomdb.serve.admin import patroni
-from phantomdb.serve.admin.calls import Call, Services
-from phantomdb.serve.admin.dispatch import ROUTES
+from phantomdb.search.shards.topology import Topology
 from phantomdb.serve.admin.login import require_connect
-from phantomdb.serve.health import Health
 
 _T = TypeVar("_T")
 Json = dict[str, Any]
@@ -34,23 +29,12 @@ Json = dict[str, Any]
 #: The time limit of one fact.
 FACT_S = 3.0
 FIRST_DATABASE = "postgres"
-_NEEDS_QUORUM = "this needs a majority of the nodes"
+NEEDS_QUORUM = "this needs a majority of the nodes"
 APPLICATION = "phantomdb console"
 _SETTINGS = (
     "SET search_path = pg_catalog",
     f"SET application_name = '{APPLICATION}'",
 )
-
-
-@dataclass(frozen=True, slots=True)
-class NodeFacts:
-    """The parts of an open node that the console reads."""
-
-    services: Services
-    health: Health
-    search_peers: Peers
-    #: Returns the counts of the Redis listener; none if the node has no such listener.
-    cache_stats: Callable[[], dict[str, int]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,35 +84,41 @@ async def gather(reads: Mapping[str, Callable[[], Awaitable[Any]]]) -> Json:
 class Sources:
     """The facts, as one caller may see them. Methods that wait raise `PhantomError`."""
 
-    def __init__(self, call: Call, facts: NodeFacts, samples: Samples) -> None:
-        self._call = call
-        self.facts = facts
-        self.samples = samples
-        self.node = call.services.node
-        self.survey = call.services.rebalancing.survey
-        self.role = call.caller.role
-        self.parameters = dict(parse_qsl(call.request.query))
+    def __init__(
+        self,
+        visit: Mapping[str, Any],
+        node: Node,
+        topology: Topology,
+        route: Callable[[str, str], Awaitable[bytes]],
+    ) -> None:
+        """`visit` and `route` come from `service`, in the control plane."""
+        self._visit = visit
+        self._route = route
+        self.node = node
+        self.topology = topology
+        self.page: str = visit["page"]
+        self.role: str = visit["role"]
+        self.parameters = dict(parse_qsl(visit["query"]))
         #: The body of `/cluster`.
-        self.cluster: Json = json.loads(bytes(patroni.cluster(facts.health).body))
+        self.cluster: Json = json.loads(visit["cluster"])
+        #: The counts of the Redis listener; none if the node has no such listener.
+        self.cache_stats: dict[str, int] = visit["cache_stats"]
+        self.stats: dict[str, int] = visit["stats"]
 
     def require_quorum(self) -> None:
         """Raise `NoLeader` at once, instead of waiting for the system group or the catalog."""
-        if not {SYSTEM_GROUP, ROWS_GROUP} <= self.survey.leaders().keys():
-            raise NoLeader(_NEEDS_QUORUM)
+        if not self._visit["has_quorum"]:
+            raise NoLeader(NEEDS_QUORUM)
 
     async def route(self, path: str, query: str = "") -> Any:
         """Return the JSON of an admin route."""
-        power, handler = ROUTES["GET", path]
-        self._call.caller.needs(power)
-        self.require_quorum()
-        request = replace(self._call.request, method="GET", path=path, query=query, body=b"")
-        return json.loads(bytes((await handler(replace(self._call, request=request))).body))
+        return json.loads(await self._route(path, query))
 
     async def rows(self, text: str, *parameters: Parameter, database: str = "") -> list[Json]:
         """Return the rows of a query, each by column name."""
         self.require_quorum()
-        role = "" if self._call.caller.login == "trust" else self.role
-        if not self._call.caller.is_superuser:
+        role = "" if self._visit["is_trusted"] else self.role
+        if not self._visit["is_superuser"]:
             await require_connect(self.node, role, database)
         with await self.node.connect(role, FACT_S, database=database) as session:
             await session.execute_many([(it, ()) for it in _SETTINGS])
@@ -137,20 +127,17 @@ class Sources:
 
     def job(self) -> Json | None:
         """Return the running or last job as this node last read it, which needs no quorum."""
-        job = self.survey.store.state.job
-        return display.describe_job(self.survey, job) if job else None
+        return cast("Json | None", self._visit["job"])
+
+    def samples(self) -> list[Sample]:
+        """Return the node's recent samples."""
+        return [Sample(*it) for it in self._visit["samples"]]
 
     def groups(self) -> Sequence[Group]:
         """Return all groups, with their leaders and the nodes that have copies."""
-        survey = self.survey
-        name_of, placements = survey.membership.nodes.name_of, survey.store.placements
+        placed = self._visit["placed"]
         return [
-            Group(
-                it["id"],
-                placements[it["id"]].family if it["id"] in placements else SYSTEM_GROUP,
-                it["leader"],
-                [name_of(node) for node in survey.holders(it["id"])],
-            )
+            Group(it["id"], placed[it["id"]][0], it["leader"], placed[it["id"]][1])
             for it in self.cluster["groups"]
         ]
 

@@ -9,12 +9,11 @@ from phantomdb.caching.store.tables import Tables
 from phantomdb.console.sources import Json, Sources
 from phantomdb.search import health
 from phantomdb.search.indexes.catalog import Catalog
-from phantomdb.search.shards.topology import Topology
 
 
 async def indexes(sources: Sources) -> list[Json]:
     """Return each search index with its health, as `_cat/indices` has it, the worst first."""
-    catalog, topology = Catalog(sources.node), Topology(sources.survey, sources.facts.search_peers)
+    catalog, topology = Catalog(sources.node), sources.topology
     await catalog.reload()
     if not catalog.indexes:
         return []

@@ -62,7 +62,7 @@ class Node:
         self.reactor = reactor
         self._core = reactor.core
         #: The Redis listener.
-        self.resp = Resp(reactor.core)
+        self.resp = Resp(_core.Resp(reactor.core))
         cluster, node, incarnation, members, bootstrap_record, stored_nodes, announced = (
             cbor2.loads(identity)
         )

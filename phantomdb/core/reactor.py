@@ -58,10 +58,10 @@ class Stream:
 class Reactor:
     """The sockets of one node."""
 
-    def __init__(self, core: "_core.Reactor", world: World) -> None:
+    def __init__(self, core: "_core.Reactor", world: World, first_token: int = 0) -> None:
         self._core = core
         self._world = world
-        self._replies = Replies(self._clear_up)
+        self._replies = Replies(self._clear_up, first_token)
         #: Whether the core stopped on a fatal error. Unacknowledged writes may be lost.
         self.has_failed = False
         #: Called with every event that is not the reply to a command.
@@ -133,6 +133,10 @@ class Reactor:
     def core(self) -> "_core.Reactor":
         """The extension's reactor, to which `Node` sends its commands."""
         return self._core
+
+    def new_handle(self) -> int:
+        """Return the handle of a new internal session."""
+        return self._replies.new_token()
 
     async def ask(self, submit: Callable[[int], None]) -> object:
         """Submit a command with a token and return its result, or raise its `PhantomError`.

@@ -21,16 +21,20 @@ class _Wait:
 class Replies:
     """The pending waits, by token."""
 
-    def __init__(self, unwanted: Callable[[Reply], None]) -> None:
+    def __init__(self, unwanted: Callable[[Reply], None], first_token: int = 0) -> None:
         """`unwanted` is called with each reply that no task waits for any more."""
         self._unwanted = unwanted
         self._waiting: dict[int, _Wait] = {}
-        self._token = 0
+        self._token = first_token
+
+    def new_token(self) -> int:
+        """Return a number that no command or session of the node has had."""
+        self._token += 1
+        return self._token
 
     async def ask(self, submit: Callable[[int], None]) -> Reply:
         """Call `submit` with a new token, and wait for the reply."""
-        self._token += 1
-        token = self._token
+        token = self.new_token()
         wait = self._waiting[token] = _Wait()
         try:
             submit(token)

@@ -40,7 +40,6 @@ from phantomdb.core.events import (
     MemberTooFarBehind,
     NetworkChanged,
     Panic,
-    SearchRequest,
     SessionWants,
     ShardsAllocated,
     SlowStatement,
@@ -49,7 +48,6 @@ from phantomdb.core.events import (
     SupportWithdrawn,
     TablesLeft,
 )
-from phantomdb.core.resp import RespEvent
 from phantomdb.node.listeners.listening import Listeners
 from phantomdb.node.logs.clocks import ClockLog
 from phantomdb.node.logs.disks import DiskLog
@@ -115,11 +113,9 @@ class Events:
         event_history: EventHistory,
         shards: ShardServices,
         transactions: TransactionService,
-        on_resp: Callable[[RespEvent], None],
+        on_link_changed: Callable[[LinkUp | LinkDown], None],
     ) -> None:
-        self._on_resp = on_resp
-        #: Also gets the changes of links, which end the calls to other nodes.
-        self.on_search: Callable[[SearchRequest | LinkUp | LinkDown], None] = lambda _event: None
+        self._on_link_changed = on_link_changed
         self._shards = shards
         self._transactions = transactions
         self._snapshots = snapshots
@@ -138,22 +134,18 @@ class Events:
     def take(self, event: Event) -> None:
         """Take one; nothing here waits."""
         match event:
-            case _ if isinstance(event, RespEvent):
-                self._on_resp(event)
-            case SearchRequest():
-                self.on_search(event)
             case SessionWants():
                 self._decisions.wanted(event)
             case CommitReplies() | CommitExpired() | LongLockWait():
                 self._transactions.take(event)
             case LinkUp():
                 self._links.came(event)
-                self.on_search(event)
+                self._on_link_changed(event)
                 self._roster.linked(event.peer)
                 self._shards.on_group_changed()
             case LinkDown():
                 self._links.went(event)
-                self.on_search(event)
+                self._on_link_changed(event)
             case ElectionDue(groups):
                 self._elections.due(groups)
             case ControlReceived():

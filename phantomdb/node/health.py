@@ -105,6 +105,8 @@ class NodeHealth:
         self.missing: Mapping[str, str] = {}
         #: Returns the counts of the Redis service, if the node has one.
         self.cache_stats: Callable[[], dict[str, int]] = dict
+        #: Returns the counts of the serving process.
+        self.serving_stats: Callable[[], dict[str, int]] = dict
         self.search_metrics = SearchMetrics()
         #: Returns the number of scaling policies that are paused.
         self.paused_policies: Callable[[], int] = int
@@ -180,7 +182,8 @@ class NodeHealth:
     def metrics(self, accept: str = "") -> tuple[bytes, str]:
         """Return the metrics in the format that an Accept header asks for, and its content type."""
         node = self._node
-        stats = node.stats() | self.cache_stats() | {"paused_policies": self.paused_policies()}
+        stats = node.stats() | self.cache_stats() | self.serving_stats()
+        stats["paused_policies"] = self.paused_policies()
         return exposition(
             stats,
             node.distributions(),

@@ -26,8 +26,7 @@ from phantomdb.cluster.joining.directory import Joining
 from phantomdb.cluster.joining.discovery import Discovery, lan_names
 from phantomdb.cluster.membership import Member, Membership
 from phantomdb.cluster.reports import REPORT_S
-from phantomdb.console.service import Console
-from phantomdb.console.sources import NodeFacts
+from phantomdb.console.service import Console, NodeFacts
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import Event, FirstHeard, HttpRequest
 from phantomdb.node.events import ListenerEvents
@@ -36,6 +35,7 @@ from phantomdb.node.listeners.addresses import advertised, check_reachable, is_a
 from phantomdb.node.listeners.certificates import Certificates
 from phantomdb.node.listeners.listening import Listeners, check_descriptors
 from phantomdb.node.parts import Parts
+from phantomdb.node.serving.supervisor import Listening
 from phantomdb.node.stopping import Stopping
 from phantomdb.serve.admin.calls import Services
 from phantomdb.serve.admin.dispatch import AdminApi
@@ -160,7 +160,11 @@ class Launcher:
             settings,
             own=own,
             read_port=read_port,
-            resp_port=listeners.resp[0].address.port if listeners.resp else 0,
+            listening=Listening(
+                settings.name,
+                listeners.resp[0].address.port if listeners.resp else 0,
+                _reachable(listeners.search[0].address, own.pg) if listeners.search else "",
+            ),
             stopping=self._stopping,
         )
         self._health = parts.health
@@ -168,8 +172,6 @@ class Launcher:
         parts.membership.check_not_removed()
         self._open_admin(admin, parts, nursery)
         reactor.on_event = parts.events(listener_events, nursery).take
-        for listener in listeners.search:
-            parts.search.listen(reactor, world.random, _reachable(listener.address, own.pg))
         for event in self._backlog:
             reactor.on_event(event)
         admission = Admission(node, parts.membership, parts.roster, lan_names(settings.discovery))
@@ -195,7 +197,11 @@ class Launcher:
             parts.shards.operations,
             parts.scaling,
         )
-        facts = NodeFacts(services, parts.health, parts.search.peers, parts.health.cache_stats)
+        serving = parts.serving
+        admin.refresh_metrics = serving.refresh_stats
+        facts = NodeFacts(
+            services, parts.health, serving.refresh_stats, serving.cache_stats, serving.page
+        )
         nursery.start_soon(self._console.run, facts)
 
     def _own(self, listeners: Listeners) -> Self:

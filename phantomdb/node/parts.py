@@ -2,7 +2,6 @@
 
 from functools import partial
 from importlib.metadata import version
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -28,24 +27,24 @@ from phantomdb.cluster.scaling.operations import Operations as ScalingOperations
 from phantomdb.consensus.elections import ElectionController
 from phantomdb.consensus.snapshots import Snapshots
 from phantomdb.core import Node, Reactor
+from phantomdb.core.events import LinkDown, LinkUp
 from phantomdb.node.arrival import Arrival
 from phantomdb.node.events import Events, ListenerEvents
 from phantomdb.node.health import NodeHealth
 from phantomdb.node.housekeeping import Housekeeper
 from phantomdb.node.logs.disks import DiskLog
+from phantomdb.node.serving.layouts import Layouts
+from phantomdb.node.serving.supervisor import Listening, Supervisor
 from phantomdb.node.sharding import ShardServices
 from phantomdb.node.stopping import Stopping
-from phantomdb.search.node import NodeSearch
+from phantomdb.search.shards.peers import Peers
+from phantomdb.search.shards.replicas import Replicas
 from phantomdb.session.decisions import Decisions
 from phantomdb.session.prefixes import PrefixBarrier
 from phantomdb.transactions.service import TransactionService
-from phantomdb.wire.cache import CACHE
 from phantomdb.wire.catalog import CATALOG_BARRIERS
 from phantomdb.wire.messages import NodeReport
 from phantomdb.wire.search import SEARCH
-
-if TYPE_CHECKING:
-    from phantomdb.caching.service import CacheService
 
 
 def _first_report(software: str, read_port: int, settings: NodeSettings) -> NodeReport:
@@ -73,7 +72,7 @@ class Parts:
         *,
         own: Self,
         read_port: int,
-        resp_port: int,
+        listening: Listening,
         stopping: Stopping,
     ) -> None:
         software = version("phantomdb")
@@ -129,25 +128,32 @@ class Parts:
             configured=self.configured,
             network=lambda: self._elections.network,
         )
-        searching = partial(self.links.reading, SEARCH)
-        self.search = NodeSearch(survey, roster, searching, self.health.search_metrics)
-        self._cache = self._make_cache(world, resp_port) if resp_port else None
+        #: Serves other nodes' searches while this node has no serving process.
+        self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
+        self.serving = self._make_serving(listening, Layouts(survey, roster))
         self.scaling = self._make_scaling(survey, world)
 
     def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:
         monitor = Monitor(survey, self.roster, world.processors)
         monitor.other_clients = lambda: self.health.cache_stats().get("resp_clients", 0)
+        monitor.other_used_s = self.serving.used_s
         scaling = ScalingOperations(monitor, self.shards.operations)
         self.health.paused_policies = lambda: scaling.store.state.paused_count
         return scaling
 
-    def _make_cache(self, world: World, port: int) -> "CacheService":
-        # A node without a Redis listener does not pay for loading the commands and Lua.
-        from phantomdb.caching.service import CacheService  # noqa: PLC0415
+    def _make_serving(self, listening: Listening, layouts: Layouts) -> Supervisor:
+        node, health = self.node, self.health
+        metrics = health.search_metrics
+        Replicas(node, layouts.lag_ms, metrics, listening.search_address).serve(self._search_peers)
+        serving = Supervisor(node, listening, self.links, layouts, metrics)
+        health.cache_stats, health.serving_stats = serving.cache_stats, serving.stats
+        return serving
 
-        cache = CacheService(self.node, world.random, partial(self.links.reading, CACHE), port=port)
-        self.health.cache_stats = cache.stats
-        return cache
+    def _on_link_changed(self, event: LinkUp | LinkDown) -> None:
+        # A link that fails during its handshake does not affect the one that is up.
+        if isinstance(event, LinkUp) or event.peer not in self.links.connected:
+            self._search_peers.on_link_changed(event.peer)
+            self.serving.on_link_changed(event.peer)
 
     def events(self, listeners: ListenerEvents, nursery: trio.Nursery) -> Events:
         """Return what hands each event to one of them."""
@@ -159,14 +165,11 @@ class Parts:
             self.membership,
             snapshots=self._snapshots,
         )
-        if self._cache is not None:
-            control.on_cache_message = self._cache.peers.on_message
         functions = ClusterFunctions(self.shards.operations, self._publish)
-        self.search.start(nursery)
-        control.on_search_message = self.search.on_message
+        control.on_search_message = partial(self._search_peers.on_message, nursery)
         prefixes = PrefixBarrier(self.node, nursery, partial(self.links.reading, CATALOG_BARRIERS))
         control.on_catalog_message = prefixes.on_message
-        events = Events(
+        return Events(
             listeners,
             self.links,
             Decisions(self.node, nursery, self.shards.groups.place, functions.answer, prefixes),
@@ -180,13 +183,12 @@ class Parts:
             event_history=self.event_history,
             shards=self.shards,
             transactions=self._transactions,
-            on_resp=self._cache.take if self._cache else lambda _event: None,
+            on_link_changed=self._on_link_changed,
         )
-        events.on_search = self.search.take
-        return events
 
     async def start(self, nursery: trio.Nursery) -> None:
         """Start them all; returns once statements can be answered, with the cluster's settings."""
+        nursery.start_soon(self.serving.run)
         nursery.start_soon(self._elections.run)
         nursery.start_soon(self._snapshots.run)
         nursery.start_soon(self._transactions.run)
@@ -212,8 +214,7 @@ class Parts:
         nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
         nursery.start_soon(house.keep, "decide on scaling", self.scaling.controller.step)
-        if self._cache is not None:
-            await nursery.start(self._cache.run)
+        await self.serving.open()
 
     def _publish(self) -> None:
         """Give the core this node's description now, without waiting for the next report."""

@@ -6,5 +6,6 @@ aggregations  the same for aggregations, and the merging of the shards' states
 shards        scatter and gather: replicas, retries, hedges and deadlines
 rest          logins and routes
 
-This code shares one thread with elections, so every loop over user data calls `Pacer.pause`.
+All requests share the one thread of the node's serving process, so every loop over user data calls
+`Pacer.pause`.
 """

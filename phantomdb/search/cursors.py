@@ -132,6 +132,10 @@ class Cursors:
         _advance(scroll, first)
         return point.pin.id
 
+    def points(self) -> list[PointInTime]:
+        """Return the points in time of the scrolls."""
+        return [it.point for it in self._scrolls.values()]
+
     def forget_expired(self) -> None:
         """Drop the scrolls whose time is up. The core drops their pins by itself."""
         now = trio.current_time()

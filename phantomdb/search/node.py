@@ -1,68 +1,75 @@
-"""A node's part in search: its replicas serve every coordinator, and its listener is optional."""
+"""The search listener of a node: runs each request as a task, and cancels abandoned reads."""
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING
+from http import HTTPStatus
 
 import trio
 
 from phantomdb.base.world import Random
-from phantomdb.cluster.availability.roster import Roster
-from phantomdb.cluster.rebalancing.survey import Survey
-from phantomdb.core import Reactor
-from phantomdb.core.events import LinkDown, LinkUp, SearchRequest
+from phantomdb.core import Node
+from phantomdb.core.events import HttpRequest
+from phantomdb.search import values
+from phantomdb.search.errors import SearchError
+from phantomdb.search.rest.service import SearchService
 from phantomdb.search.shards.peers import Peers
-from phantomdb.search.shards.replicas import Replicas
+from phantomdb.search.shards.topology import Topology
 from phantomdb.serve.search_metrics import SearchMetrics
-from phantomdb.wire.search import SearchPart
 
-if TYPE_CHECKING:
-    from phantomdb.search.rest.service import SearchService
+#: How long a read goes on after its client has left. It may have closed only its sending half.
+LEFT_S = 1.0
+#: The last path segments of the reads that use POST.
+_READS = frozenset({"_search", "_msearch", "_count", "_mget", "scroll"})
+_WRITES = frozenset({"_doc", "_create", "_update"})
 
 
 class NodeSearch:
-    """Takes the events and messages of search."""
+    """Takes the events of the search listener."""
 
     def __init__(
         self,
-        survey: Survey,
-        roster: Roster,
-        connected: Callable[[], frozenset[int]],
+        node: Node,
+        topology: Topology,
+        peers: Peers,
         metrics: SearchMetrics,
+        random: Random,
+        nursery: trio.Nursery,
     ) -> None:
-        """`connected` returns the linked nodes whose releases have search."""
-        self._survey = survey
+        self._reactor = node.reactor
         self._metrics = metrics
-        self._peers = Peers(survey.node, connected)
-        self._replicas = Replicas(survey.node, roster, self._peers, metrics)
-        self._service: SearchService | None = None
-        self._nursery: trio.Nursery
-
-    @property
-    def peers(self) -> Peers:
-        """The calls to the replicas on all nodes."""
-        return self._peers
-
-    def start(self, nursery: trio.Nursery) -> None:
-        """Run requests in `nursery` from now on. Call it before any event is passed."""
         self._nursery = nursery
+        self.service = SearchService(node, topology, peers, metrics, random)
+        #: The pending reads, by connection.
+        self._reads: dict[int, trio.CancelScope] = {}
+        nursery.start_soon(self.service.run)
 
-    def listen(self, reactor: Reactor, random: Random, address: str) -> None:
-        """Serve the search listener, which clients reach at `address`."""
-        # A node without a listener does not pay for loading the API.
-        from phantomdb.search.rest.service import SearchService  # noqa: PLC0415
+    def take(self, request: HttpRequest) -> None:
+        """Start serving a request."""
+        if is_read(request):
+            scope = self._reads[request.connection] = trio.CancelScope()
+            self._nursery.start_soon(self._read, request, scope)
+        else:
+            self._nursery.start_soon(self.service.serve, request)
 
-        self._replicas.address = address
-        self._service = SearchService(reactor, self._survey, self._peers, self._metrics, random)
-        self._nursery.start_soon(self._service.run)
+    def on_left(self, connection: int) -> None:
+        """Cancel the read of a client that has left. A write runs to its end."""
+        if scope := self._reads.get(connection):
+            scope.deadline = trio.current_time() + LEFT_S
 
-    def take(self, event: SearchRequest | LinkUp | LinkDown) -> None:
-        """Take an event; nothing here waits."""
-        if isinstance(event, SearchRequest):
-            assert self._service is not None, "requests come only from a listener"
-            self._nursery.start_soon(self._service.serve, event.http)
-        elif isinstance(event, LinkUp) or not self._peers.is_reachable(event.peer):
-            self._peers.on_link_changed(event.peer)
+    async def _read(self, request: HttpRequest, scope: trio.CancelScope) -> None:
+        with scope:
+            await self.service.serve(request)
+        del self._reads[request.connection]
+        if scope.cancelled_caught:
+            self._metrics.counts["cancelled"] += 1
+            reason = "the client has closed the connection"
+            error = SearchError(HTTPStatus.BAD_REQUEST, "task_cancelled_exception", reason)
+            headers = [("content-type", "application/json")]
+            body = values.dumps(error.body())
+            self._reactor.respond(request.connection, error.status, headers, body)
 
-    def on_message(self, peer: int, part: SearchPart) -> None:
-        """Take a peer's message."""
-        self._peers.on_message(self._nursery, peer, part)
+
+def is_read(request: HttpRequest) -> bool:
+    """Whether a request changes nothing."""
+    if request.method != "POST":
+        return request.method in ("GET", "HEAD")
+    segments = request.path.rstrip("/").split("/")
+    return segments[-1] in _READS and _WRITES.isdisjoint(segments)

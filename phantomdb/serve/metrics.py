@@ -135,6 +135,14 @@ _RESP_COUNTERS = {
     "resp_published": "PUBLISH commands received.",
     "resp_scripts": "Runs of Lua scripts, retries included.",
 }
+#: The metrics of the serving process, which are 0 on a node that needs none.
+_SERVING_GAUGES = {
+    "serving_up": "1 while the process that serves Redis, search and the console is ready, else 0.",
+}
+_SERVING_COUNTERS = {
+    "serving_restarts": "Serving processes that ended, or were killed as stuck. Each is logged.",
+    "serving_interrupts": "Redis and search requests failed for computing 300 ms without a pause.",
+}
 #: Errors exported as 0 from the start: an alert on growth misses a series that begins at 1.
 _EXPECTED = ("25006", "28P01", "40001", "40003", "40P01", "53100", "53200", "57P03", "XX001")
 
@@ -184,9 +192,9 @@ def _of_stats(stats: Mapping[str, int]) -> Iterator[Metric]:
         yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
     for name, help_ in _COUNTERS.items():
         yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats[name])
-    for name, help_ in _RESP_GAUGES.items():
+    for name, help_ in (_RESP_GAUGES | _SERVING_GAUGES).items():
         yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats.get(name, 0))
-    for name, help_ in _RESP_COUNTERS.items():
+    for name, help_ in (_RESP_COUNTERS | _SERVING_COUNTERS).items():
         yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats.get(name, 0))
     for name, (help_, key) in _SECONDS.items():
         yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats[key] / 1_000)

@@ -23,8 +23,13 @@ COUNTERS = {
     "node_failures": "Requests for a shard that a replica failed, or did not answer in time.",
     "hedges": "Requests for a shard that were sent to another replica, as the first was slow.",
     "partial_results": "Searches that were answered without some shards.",
+    "cancelled": "Reads that were cancelled because their client had left.",
     "shards_served": "Requests for a shard that a replica on this node answered.",
 }
+
+
+#: Counts by name, and each histogram's counts by bucket and its sum.
+Increments = tuple[dict[str, int], dict[str, tuple[list[int], float]]]
 
 
 class Timings:
@@ -39,6 +44,17 @@ class Timings:
         self._counts[bisect.bisect_left(_BOUNDS_S, seconds)] += 1
         self._sum_s += seconds
 
+    def take(self) -> tuple[list[int], float]:
+        """Return the counts by bucket and the sum, and start again from zero."""
+        taken = self._counts, self._sum_s
+        self._counts, self._sum_s = [0] * len(_BOUNDS_S), 0.0
+        return taken
+
+    def merge(self, counts: list[int], sum_s: float) -> None:
+        """Add the result of another histogram's `take`."""
+        self._counts = [own + other for own, other in zip(self._counts, counts, strict=True)]
+        self._sum_s += sum_s
+
     def histogram(self) -> Histogram:
         """Return the cumulative counts."""
         within = zip(map(float, _BOUNDS_S), itertools.accumulate(self._counts), strict=True)
@@ -51,3 +67,16 @@ class SearchMetrics:
 
     timings: dict[str, Timings] = field(default_factory=lambda: {n: Timings() for n in HISTOGRAMS})
     counts: Counter[str] = field(default_factory=Counter)
+
+    def take(self) -> Increments:
+        """Return all values, and start again from zero."""
+        counts = dict(self.counts)
+        self.counts.clear()
+        return counts, {name: it.take() for name, it in self.timings.items()}
+
+    def add(self, increments: Increments) -> None:
+        """Add the result of `take` in another process."""
+        counts, timings = increments
+        self.counts.update(counts)
+        for name, taken in timings.items():
+            self.timings[name].merge(*taken)

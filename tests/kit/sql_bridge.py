@@ -33,7 +33,7 @@ from phantomdb.core.resp import (
     kv_id,
 )
 from phantomdb.node.events import Events
-from phantomdb.node.parts import Parts
+from phantomdb.node.serving.supervisor import Listening
 
 TABLE = """
 CREATE SCHEMA kv;
@@ -178,7 +178,7 @@ def _run() -> None:
         bridge.node = node
 
     Node.__init__ = remember
-    Parts._make_cache = lambda *_: None
+    Listening.modules = []  # Without a serving process, the events come to this one.
     Events.take = lambda events, event: bridge.take(event) or take(events, event)
     main(["start", *sys.argv[1:]])
 

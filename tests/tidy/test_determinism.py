@@ -36,6 +36,7 @@ ALLOWED = {
     "node/world.py": "makes the real world out of what is banned",
     "caching/scripts/child.py": "is the program of a Lua process, not a node",
     "caching/scripts/processes.py": "starts Lua's processes, which no simulation runs",
+    "node/serving/system.py": "starts and confines the serving process",
     "client": "stands outside of nodes and is none",
     "backup": "is a program outside of nodes",
     "feed": "is a library for programs outside of nodes",

@@ -29,6 +29,8 @@ class Monitor:
         self.survey = survey
         self._roster = roster
         self._processors = processors
+        #: Returns the processor time of the node's serving processes so far.
+        self.other_used_s: Callable[[], float] = float
         #: Returns the number of clients that have no SQL session.
         self.other_clients: Callable[[], int] = lambda: 0
         #: Oldest first, and a little more than the longest window.
@@ -47,7 +49,8 @@ class Monitor:
 
     def _measure(self) -> Usage:
         stats = self.survey.node.stats()
-        self._readings.append((trio.current_time(), self._processors.used_s(), stats["statements"]))
+        used_s = self._processors.used_s() + self.other_used_s()
+        self._readings.append((trio.current_time(), used_s, stats["statements"]))
         span_s, used_s, statements = (
             new - old for old, new in zip(self._readings[0], self._readings[-1], strict=True)
         )

@@ -26,8 +26,8 @@ class Mode:
 class Resp:
     """The Redis listener of one node."""
 
-    def __init__(self, reactor: "_core.Reactor") -> None:
-        self._core = _core.Resp(reactor)
+    def __init__(self, core: "_core.Resp") -> None:
+        self._core = core
         #: If false, every command becomes an event, whatever the connections' modes say.
         self.has_shortcut = True
 

@@ -4,7 +4,6 @@ Requests and replies are JSON; `rust_core/index/src/search` defines them.
 """
 
 import json
-from collections.abc import Mapping as AnyMapping
 from dataclasses import dataclass
 from typing import Any, cast
 
@@ -54,20 +53,19 @@ class IndexStatus:
 
 
 async def search_shard(
-    node: Node, group: int, table_oid: int, table_version: int, request: AnyMapping[str, Any]
-) -> dict[str, Any]:
+    node: Node, group: int, table_oid: int, table_version: int, request: bytes
+) -> bytes:
     """Search this node's replica of a shard. The caller checks the rights.
 
     Raises a `PhantomError`: 42P01 if the table has another version, 57P03 without a usable replica
     or a leader, 57014 after the request's `timeout_ms`, 22023 for a bad request, 54000 or 53200
     for too large a result, 34000 for an expired point in time, and 53000 for too many of them.
     """
-    encoded = json.dumps(request).encode()
     reactor = node.reactor
     reply = await reactor.ask(
-        lambda token: reactor.core.search(token, group, (table_oid, table_version), encoded)
+        lambda token: reactor.core.search(token, group, (table_oid, table_version), request)
     )
-    return cast("dict[str, Any]", json.loads(cast("bytes", reply)))
+    return cast("bytes", reply)
 
 
 async def search_indexes(node: Node) -> list[IndexStatus]:

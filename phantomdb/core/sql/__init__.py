@@ -6,7 +6,6 @@ They are prepared on first use. The encoding is in `rust_core/node/src/session/o
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import count
 from typing import Any, Self, cast
 
 import cbor2
@@ -20,7 +19,6 @@ Parameter = bytes | str | int | float | bool | Sequence["Parameter"] | None
 Statement = tuple[str, Sequence[Parameter]]
 
 _OPEN, _CALL, _CLOSE = range(3)
-_handles = count(1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +39,7 @@ class SqlSession:
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
-        self._handle = next(_handles)
+        self._handle = reactor.new_handle()
         self._is_busy = False
         #: Whether a transaction block is open, even a failed one.
         self.in_transaction = False

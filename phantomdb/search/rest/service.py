@@ -8,7 +8,7 @@ import io
 import logging
 import math
 import zlib
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from http import HTTPStatus
 
@@ -17,12 +17,11 @@ import trio
 from phantomdb.base.budget import REQUEST_S, Budget, OverBudget, Spending
 from phantomdb.base.errors import PhantomError, UnknownOutcome
 from phantomdb.base.world import Random
-from phantomdb.cluster.rebalancing.survey import Survey
-from phantomdb.core import Reactor
+from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
 from phantomdb.search import values
 from phantomdb.search.coordinator import Coordinator
-from phantomdb.search.cursors import Cursors
+from phantomdb.search.cursors import Cursors, PointInTime
 from phantomdb.search.encoding import encode, indent
 from phantomdb.search.errors import SearchError, illegal, translated
 from phantomdb.search.indexes.catalog import Catalog
@@ -58,14 +57,12 @@ class SearchService:
     """The search API of one node."""
 
     def __init__(
-        self, reactor: Reactor, survey: Survey, peers: Peers, metrics: SearchMetrics, random: Random
+        self, node: Node, topology: Topology, peers: Peers, metrics: SearchMetrics, random: Random
     ) -> None:
-        node = survey.node
-
         def now_ms() -> int:
             return node.stats()["wall_clock_ms"]
 
-        catalog, sessions, topology = Catalog(node), Sessions(node), Topology(survey, peers)
+        catalog, sessions = Catalog(node), Sessions(node)
         executor = QueryExecutor(topology, metrics)
         coordinator = Coordinator(executor, metrics, now_ms)
         cursors = Cursors(node.id, peers, coordinator, catalog, random)
@@ -84,7 +81,7 @@ class SearchService:
             now_ms=now_ms,
         )
         cursors.search_in = partial(searches.search_in, self._services)
-        self._reactor = reactor
+        self._reactor = node.reactor
         self._large = trio.Semaphore(LARGE_AT_ONCE)
         self._router = Router()
         for module in (cat, cluster, documents, indices, searches):
@@ -96,6 +93,16 @@ class SearchService:
             await trio.sleep(_TIDY_S)
             self._services.sessions.close_old()
             self._services.cursors.forget_expired()
+
+    def scroll_points(self) -> list[PointInTime]:
+        """Return the points in time that this node's scrolls have pinned."""
+        return self._services.cursors.points()
+
+    async def close_points(self, ids: list[str]) -> None:
+        """Release points in time, as far as their nodes answer."""
+        for it in ids:
+            with suppress(SearchError, PhantomError):
+                await self._services.cursors.close(PointInTime.decode(it))
 
     async def serve(self, request: HttpRequest) -> None:
         """Answer one request. A bug fails the request, not the node."""

@@ -13,6 +13,7 @@ from typing import Any
 import trio
 
 from phantomdb.base.errors import PhantomError, by_sqlstate
+from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.search import values
 from phantomdb.search.values import Json
@@ -48,14 +49,14 @@ class _Call:
 class Peers:
     """Makes calls, and serves those of other nodes."""
 
-    def __init__(self, node: Node, connected: Callable[[], frozenset[int]]) -> None:
+    def __init__(self, node: Node, connected: Callable[[], frozenset[int]], random: Random) -> None:
         self._node = node
         self._connected = connected
         # A reply to an earlier process of this node must not match a new call.
-        self._tokens = count(node.incarnation << 32)
+        self._tokens = count(int.from_bytes(random.randbytes(7)))
         self._calls: dict[int, _Call] = {}
         self._incomplete: dict[int, dict[tuple[int, bool], bytearray]] = {}
-        #: The handler of each topic. It may raise `PhantomError`.
+        #: The handler of each topic. It may raise `PhantomError`, or return JSON as `bytes`.
         self.handlers: dict[str, Handler] = {}
 
     def is_reachable(self, node: int) -> bool:
@@ -65,7 +66,8 @@ class Peers:
     async def call(self, node: int, topic: str, body: Json) -> Any:
         """Run a handler on a node, which may be this one. A remote one is not cancelled."""
         if node == self._node.id:
-            return await self._handle(topic, body)
+            result = await self._handle(topic, body)
+            return values.loads(result) if isinstance(result, bytes) else result
         if not self.is_reachable(node):
             raise Disconnected("the node is not connected")
         token, call = next(self._tokens), _Call(node)
@@ -120,7 +122,8 @@ class Peers:
 
     async def _serve(self, peer: int, token: int, request: bytes) -> None:
         try:
-            text = values.dumps([None, await self._handle(*values.loads(request))])
+            result = await self._handle(*values.loads(request))
+            text = values.dumps([None, values.raw(result) if isinstance(result, bytes) else result])
             if len(text) > TEXT_BYTES_MAX:
                 text = values.dumps(["54000", f"a reply has at most {TEXT_BYTES_MAX} bytes"])
         except PhantomError as error:

@@ -93,6 +93,8 @@ class AdminApi:
         self.services: Services | None = None
         #: Answers the requests under `/ui`.
         self.console: Callable[[HttpRequest, Guesses], Awaitable[Response]] | None = None
+        #: Collects the serving process's newest counts for `/metrics`.
+        self.refresh_metrics: Callable[[], Awaitable[None]] | None = None
 
     def asked(self, request: HttpRequest) -> None:
         """Start serving a request."""
@@ -124,6 +126,8 @@ class AdminApi:
             return await self.console(request, self._guesses)
         method = "GET" if request.method in ("HEAD", "OPTIONS") else request.method
         if method == "GET" and request.path in patroni.VIEWS:
+            if self.refresh_metrics and request.path == "/metrics":
+                await self.refresh_metrics()
             return patroni.VIEWS[request.path](self._health(), request)
         if (method, request.path) not in ROUTES:
             return _no_route(method, request.path)

@@ -64,7 +64,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
             on_group_changed=lambda: None,
         ),
         transactions=who("transactions", "take"),
-        on_resp=who("cache", "take").take,
+        on_link_changed=lambda _: None,
     )
     disk = events.DiskChanged("none", 1, 20, 5)
     wants = events.SessionWants(3, PlanWanted(1, b""))

@@ -1,0 +1,87 @@
+"""The cost of running Redis and search in a child process, against a release that has none.
+
+    PHANTOMDB_BENCH_BEFORE=OLD_VENV/bin/python pytest -s bench/suites/test_serving_hop.py
+
+The measure is the processor time of a node and its children for one request. Both nodes run at
+once and take turns, and the median ratio of the rounds counts. The target is under 1.15.
+"""
+
+import json
+import os
+import statistics
+import subprocess
+from functools import partial
+
+import pytest
+from kit.cluster import running_cluster
+from kit.cpu import used_s
+from kit.search import client_of, corpus, load, send
+from kit.searching import QUERIES, hammer
+
+from phantomdb.client.processes import COMMAND
+
+BEFORE = os.environ.get("PHANTOMDB_BENCH_BEFORE", "")
+ROUNDS = int(os.environ.get("PHANTOMDB_BENCH_ROUNDS", "5"))
+REQUESTS = 1_000
+BULK = "".join(f'{{"index":{{}}}}\n{json.dumps(it)}\n' for it in corpus(500).values())
+
+
+def redis(words, clients, node):
+    count = REQUESTS * (1 if clients == 1 else 3)
+    command = ["redis-benchmark", "-p", node.resp.port, "-r", 1_000, "-c", clients, "-n", count]
+    subprocess.run([*map(str, command), *words], check=True, capture_output=True, timeout=600)
+    return count
+
+
+def search(clients, node):
+    return len(hammer([node], "read", QUERIES["term"], seconds=2, clients=clients).latencies_s)
+
+
+def bulk(node):
+    for _ in range(10):
+        status, reply = send(node.search, "POST", "/written/_bulk", BULK)
+        assert status == 200
+        assert not reply["errors"]
+    return 10
+
+
+HSET, HGET = ("HSET", "hash:__rand_int__", "f", "x" * 64), ("HGET", "hash:__rand_int__", "f")
+#: Each runs some requests on a node, and returns their number.
+LOADS = {
+    "HSET, 1 client": partial(redis, HSET, 1),
+    "HGET, 1 client": partial(redis, HGET, 1),
+    "HSET, 50 clients": partial(redis, HSET, 50),
+    "HGET, 50 clients": partial(redis, HGET, 50),
+    "term query, 1 client": partial(search, 1),
+    "term query, 16 clients": partial(search, 16),
+    "_bulk of 500 documents": bulk,
+}
+
+
+def cost_us(run, node):
+    before = used_s([node.pid])
+    count = run(node)
+    return (used_s([node.pid]) - before) / count * 1e6
+
+
+@pytest.mark.skipif(not BEFORE, reason="PHANTOMDB_BENCH_BEFORE names no earlier release")
+@pytest.mark.timeout(1_800)
+def test_the_hop_to_the_serving_process(tmp_path):
+    start = partial(running_cluster, nodes=1, serves_resp=True, serves_search=True)
+    with (
+        start(tmp_path / "before", command=(BEFORE, *COMMAND[1:])) as before,
+        start(tmp_path / "after") as after,
+    ):
+        nodes = before.nodes + after.nodes
+        for node in nodes:
+            with client_of(node) as client:
+                load(client, corpus(5_000), name="read")
+                load(client, {}, name="written")
+                client.indices.refresh(index="read")
+        print("\n| Processor time of a request | One process | With the child | Ratio |")
+        for name, run in LOADS.items():
+            rounds = [[cost_us(run, node) for node in nodes] for _ in range(1 + ROUNDS)][1:]
+            old, new = map(statistics.median, zip(*rounds, strict=True))
+            ratios = sorted(it[1] / it[0] for it in rounds)
+            spread = f"{statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})"
+            print(f"| {name} | {old:,.0f} µs | {new:,.0f} µs | {spread} |", flush=True)

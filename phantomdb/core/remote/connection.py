@@ -1,0 +1,156 @@
+"""Stands in for the extension's `Reactor` and `Resp`, by sending their commands over sockets.
+
+Commands are collected until `flush`, so that one turn of the event loop sends one frame. Reads of
+the core's state block, on a second socket; a thread of the core answers them at once.
+"""
+
+import struct
+from collections.abc import Sequence
+from typing import Any, Protocol
+
+import cbor2
+
+#: Commands are sent before the turn's end once they have this many bytes.
+_QUEUED_BYTES_MAX = 256 << 10
+#: The head of a CBOR array whose length has four bytes.
+_ARRAY = struct.Struct(">BI")
+_ARRAY_OF_32_BITS = 0x9A
+#: The types of a group, and of a table's OID and version.
+_SHARD = struct.Struct("QII")
+
+
+class FrameSocket(Protocol):
+    """A socket that carries frames. Its methods raise `EOFError` once the other end has closed."""
+
+    def send(self, *parts: bytes) -> None:
+        """Send one frame, and block while the socket is full."""
+        ...
+
+    def call(self, *parts: bytes) -> bytes:
+        """Send one frame, and block until the answer has come."""
+        ...
+
+    async def receive(self) -> Sequence[bytes]:
+        """Wait for input, and return the frames that it completes."""
+        ...
+
+
+class CoreConnection:
+    """The methods are those of `phantomdb/_core.pyi`."""
+
+    def __init__(self, events: FrameSocket, queries: FrameSocket) -> None:
+        self.events = events
+        self._queries = queries
+        self._queued: list[bytes] = []
+        self._queued_bytes = 0
+
+    def flush(self) -> None:
+        """Send the queued commands."""
+        if queued := self._queued:
+            self._queued, self._queued_bytes = [], 0
+            self.events.send(_ARRAY.pack(_ARRAY_OF_32_BITS, len(queued)), *queued)
+
+    def _post(self, *command: object) -> None:
+        # Encoded now, so that an invalid argument fails its caller and not the whole batch.
+        encoded = cbor2.dumps(command)
+        self._queued.append(encoded)
+        self._queued_bytes += len(encoded)
+        if self._queued_bytes > _QUEUED_BYTES_MAX:
+            self.flush()
+
+    def _query(self, *command: object) -> Any:
+        return cbor2.loads(self._queries.call(cbor2.dumps([command])))
+
+    def subscribe(self, tags: Sequence[int]) -> None:
+        """Receive the peers' messages that have these tags, instead of the control plane."""
+        self._post("subscribe", [cbor2.dumps(tag) for tag in tags])
+
+    # `Reactor`.
+
+    def stats(self) -> Any:
+        """Return the core's counters, as CBOR."""
+        return self._query("stats")
+
+    def status(self) -> Any:
+        """Return the status of all groups, as CBOR."""
+        return self._query("status")
+
+    def sql(self, token: int, command: bytes) -> None:
+        """Open, use or close an internal session."""
+        self._post("sql", token, command)
+
+    def search(self, token: int, group: int, table: tuple[int, int], request: bytes) -> None:
+        """Search a local shard replica."""
+        # These numbers may come from a peer. The core closes the socket for one out of range.
+        _SHARD.pack(group, *table)
+        self._post("search", token, group, table, request)
+
+    def search_indexes(self, token: int) -> None:
+        """Request the state of the local search indexes."""
+        self._post("search_indexes", token)
+
+    def barrier(self, token: int, group: int) -> None:
+        """Request a read barrier."""
+        self._post("barrier", token, group)
+
+    def role(self, token: int, name: str, whence: str) -> None:
+        """Look up a role."""
+        self._post("role", token, name, whence)
+
+    def read_rows(self, token: int, group: int, spans: bytes) -> None:
+        """Read system rows at a group's leader."""
+        self._post("read_rows", token, group, spans)
+
+    def distributed_tables(self, token: int) -> None:
+        """List the distributed and reference tables."""
+        self._post("distributed_tables", token)
+
+    def control(self, peer: int, message: bytes) -> None:
+        """Send a peer a control message."""
+        self._post("control", peer, message)
+
+    def bulk(self, peer: int, message: bytes) -> None:
+        """Send a peer a large message."""
+        self._post("bulk", peer, message)
+
+    def respond(self, conn: int, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
+        """Answer an HTTP request."""
+        self._post("respond", conn, status, headers, body)
+
+    # `Resp`.
+
+    def reply(self, conn: int, data: bytes, mode: tuple[str | None, int, int, bool]) -> None:
+        """Answer a batch of Redis commands, and set the connection's mode."""
+        self._post("reply", conn, data, mode)
+
+    def send(self, conn: int, data: bytes) -> None:
+        """Send some replies of a batch before its end."""
+        self._post("send", conn, data)
+
+    def push(self, conns: list[int], data: bytes) -> None:
+        """Send subscribers a published message."""
+        self._post("push", conns, data)
+
+    def close(self, conn: int) -> None:
+        """Close a Redis connection."""
+        self._post("close", conn)
+
+    def configure(self, is_full: bool, tracks_uses: bool) -> None:  # noqa: FBT001 - as in the stub
+        """Set whether the cache is full, and whether uses are recorded."""
+        self._post("configure", is_full, tracks_uses)
+
+    def set_bound_gets(self, number: int, texts: list[tuple[str, str]]) -> None:
+        """Answer `RespBindings`."""
+        self._post("set_bound_gets", number, texts)
+
+    def touch(self, ids: list[bytes]) -> None:
+        """Record a use of each key."""
+        self._post("touch", ids)
+
+    def uses(self, ids: list[bytes]) -> Any:
+        """Return each key's idle time and frequency."""
+        return self._query("uses", ids)
+
+    def counters(self) -> Any:
+        """Return the Redis listener's totals."""
+        return self._query("counters")

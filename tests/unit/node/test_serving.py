@@ -1,0 +1,180 @@
+"""The watchdog, the timer, the frames and the counts of the serving process."""
+
+import socket
+import sys
+
+import pytest
+
+from phantomdb.base.budget import Budget, OverBudget, Spending
+from phantomdb.console.pages import PAGES
+from phantomdb.console.service import PAGE_NAMES
+from phantomdb.core.events import HttpRequest
+from phantomdb.node.serving.counts import Counts, Report
+from phantomdb.node.serving.system import Frames
+from phantomdb.node.serving.timer import StretchTimer
+from phantomdb.node.serving.watchdog import Sample, Watchdog
+from phantomdb.search.node import is_read
+from phantomdb.search.shards.layout import GroupLayout, Layout, LayoutCopy
+from phantomdb.serve.search_metrics import SearchMetrics
+
+
+def verdicts(state, cpu_s, count):
+    watchdog = Watchdog()
+    watchdog.heard(5.0)
+    return [watchdog.check(Sample(state, cpu_s)) for _ in range(count)]
+
+
+@pytest.mark.parametrize("state", "RD")
+def test_a_process_that_waits_for_a_processor_or_the_disk_is_never_killed(state):
+    assert not any(verdicts(state, 6.9, 1_000))
+
+
+def test_a_process_is_killed_after_two_seconds_of_its_own_time():
+    assert verdicts("R", 7.0, 1) == ["computed for too long without yielding"]
+
+
+@pytest.mark.parametrize(("state", "samples"), [("T", 8), ("S", 40)])
+def test_a_process_that_does_not_run_is_killed_after_enough_samples(state, samples):
+    *earlier, last = verdicts(state, 5.0, samples)
+    assert last
+    assert not any(earlier)
+
+
+def test_a_starting_process_may_compute_for_longer():
+    assert Watchdog().check(Sample("R", 20.0)) is None
+    assert Watchdog().check(Sample("R", 30.0))
+
+
+def tick_in(timer, *modules, ticks=7):
+    """Tick in a stack of functions of these modules, the outermost first."""
+
+    def call():
+        for _ in range(ticks):
+            timer.tick(sys._getframe())
+
+    for module in reversed(modules):
+        call = eval("lambda: inner()", {"__name__": module, "inner": call})
+    call()
+
+
+@pytest.fixture
+def timer():
+    with Spending(Budget(lambda: 0.0)):
+        yield StretchTimer(lambda: None)
+
+
+@pytest.mark.parametrize("inner", [(), ("re",)])
+def test_request_code_fails_after_six_whole_ticks(timer, inner):
+    tick_in(timer, "trio", "phantomdb.search.values", *inner, ticks=6)
+    with pytest.raises(OverBudget, match="300 ms"):
+        tick_in(timer, "trio", "phantomdb.search.values", *inner, ticks=1)
+    assert timer.interrupts == 1
+
+
+@pytest.mark.parametrize(
+    "modules",
+    [
+        ("phantomdb.search.values", "trio._sync"),
+        ("phantomdb.search.values", "phantomdb.core.sql", "json"),
+        ("phantomdb.caching.store.sessions",),
+        ("importlib._bootstrap", "phantomdb.search.values"),
+    ],
+)
+def test_other_code_is_not_interrupted_until_it_returns(timer, modules):
+    tick_in(timer, *modules)
+    with pytest.raises(OverBudget):
+        tick_in(timer, "phantomdb.caching.commands.keys", ticks=1)
+
+
+def test_cleanup_is_not_interrupted(timer):
+    with Spending(None):
+        tick_in(timer, "phantomdb.search.values")
+    try:
+        int("")
+    except ValueError:
+        tick_in(timer, "phantomdb.search.values")
+    assert timer.interrupts == 0
+
+
+def test_short_steps_do_not_add_up_and_are_reported_as_progress():
+    reports = []
+    timer = StretchTimer(lambda: reports.append(1))
+    with Spending(Budget(lambda: 0.0)):
+        for _ in range(8):
+            tick_in(timer, "phantomdb.search.values", ticks=5)
+            timer.before_task_step(None)
+    assert (timer.interrupts, len(reports)) == (0, 4)
+
+
+def test_frames_survive_any_split_and_precede_the_end():
+    stream = b"\0\0\0\3abc\0\0\0\0\0\0\0\1d"
+    for at in range(1, len(stream)):
+        ours, theirs = socket.socketpair()
+        with ours, theirs:
+            frames = Frames(ours)
+            theirs.sendall(stream[:at])
+            first = frames.poll()
+            theirs.sendall(stream[at:])
+            theirs.close()
+            assert first + frames.poll() == [b"abc", b"", b"d"]
+            with pytest.raises(EOFError):
+                frames.poll()
+
+
+def test_counters_go_on_after_a_restart_and_gauges_do_not():
+    total, child = SearchMetrics(), SearchMetrics()
+    counts = Counts(total)
+    for commands in (3, 5, None, 1):
+        if commands is None:
+            counts.retire()
+            assert counts.cache({"commands": 0})["resp_clients"] == 0
+            continue
+        child.counts["requests"] += 1
+        child.timings["query_seconds"].add(0.25)
+        counts.add(Report({"commands": commands}, {"clients": 2}, child.take(), 0, None))
+    assert counts.cache({"commands": 10}) == {
+        "resp_commands": 16,
+        "resp_shortcut_commands": 10,
+        "resp_clients": 2,
+    }
+    assert (total.counts["requests"], total.timings["query_seconds"].histogram().sum_s) == (3, 0.75)
+
+
+async def test_the_layout_is_fetched_when_it_is_old_or_lacks_a_group(mock_clock):
+    asked, groups = [], {3: GroupLayout([1], [1], [1])}
+
+    def fetch(known):
+        asked.append(known)
+        version = [len(groups)]
+        members = {1: ("a", ""), 2: ("b", "")}
+        return Layout(members, {}, {}, 500, version, None if known == version else groups)
+
+    copy = LayoutCopy(fetch)
+    assert copy.group(3).holders == [1]
+    mock_clock.jump(0.0625)
+    assert (copy.group(3).holders, copy.lag_ms(), asked) == ([1], 562.5, [[]])
+    groups[4] = GroupLayout([2], [2], [2])
+    assert copy.group(4).holders == [2]
+    mock_clock.jump(1)
+    assert (copy.group(4).holders, asked) == ([2], [[], [1], [2]])
+    assert copy.group(5).holders == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("GET /i/_doc/1", True),
+        ("POST /i/_search/", True),
+        ("POST /_search/scroll", True),
+        ("DELETE /_search/scroll", False),
+        ("POST /i/_doc/_search", False),
+        ("POST /_bulk", False),
+        ("PUT /scroll", False),
+    ],
+)
+def test_only_reads_are_cancelled(line, expected):
+    assert is_read(HttpRequest(1, "", "", "", *line.split(), "", [], b"")) is expected
+
+
+def test_the_control_plane_knows_every_page():
+    assert set(PAGE_NAMES) == PAGES.keys()
