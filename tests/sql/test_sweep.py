@@ -77,6 +77,8 @@ class Sweep:
         self._run(template, f"SELECT {template.format(*columns)} FROM {rows} LIMIT 5")
         parameters = [f"${at}::{name}" for at, name in enumerate(types, 1)]
         by_key = f"SELECT {template.format(*parameters)} FROM one WHERE k = 1"
+        if "generate_series" in template:  # Only here, since LIMIT rules a point plan out.
+            by_key += " LIMIT 5"
         self._run(template, by_key, [None if it is None else it.encode() for it in values])
 
     def draw(self, template: str, declared: Sequence[str], count: int) -> None:
@@ -160,6 +162,12 @@ def sweep_casts(sweep: Sweep, sources: Sequence[str]) -> None:
 def test_no_cast_of_an_array_of_oids_is_an_internal_error(sweep):
     sweep_casts(sweep, ["oid[]", "regtype[]"])
     sweep.check(300)
+
+
+def test_no_search_of_an_array_with_the_last_subscript_is_an_internal_error(sweep):
+    for template in ("array_position({}, {})", "array_positions({}, {})"):
+        sweep.call(template, ["int4[]", "int4"], ["[2147483646:2147483646]={1}", "2"])
+    sweep.check(6)
 
 
 def test_no_call_of_a_sample_is_an_internal_error(sweep, oracle):

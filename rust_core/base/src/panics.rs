@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn a_panic_under_a_lock_on_shared_state_stops_the_process() {
         const NAME: &str = "panics::tests::a_panic_under_a_lock_on_shared_state_stops_the_process";
-        if let Ok(kind) = std::env::var("PHANTOM_LOCK") {
+        if let Ok(kind) = std::env::var("LOCK_TO_HOLD") {
             let (mutex, rw_lock) = (Mutex::new(0), RwLock::new(0));
             fail("test", || {
                 let _guards = (
@@ -246,7 +246,7 @@ mod tests {
         }
         for kind in ["mutex", "rw"] {
             let mut child = Command::new(std::env::current_exe().unwrap());
-            child.args(["--exact", "--nocapture", NAME]).env("PHANTOM_LOCK", kind);
+            child.args(["--exact", "--nocapture", NAME]).env("LOCK_TO_HOLD", kind);
             let ended = child.output().unwrap();
             assert_eq!(ended.status.signal(), Some(SIGABRT), "{kind}");
             assert!(String::from_utf8_lossy(&ended.stderr).contains("half done"));

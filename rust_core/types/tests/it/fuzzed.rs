@@ -54,6 +54,8 @@ fn check(result: Result<Datum>) {
             write_text(&value, &context().format, &mut String::new());
             write_binary(&value, &mut Vec::new());
         }
+        // PostgreSQL reports this with XX000 too.
+        Err(error) if error.message.starts_with("unsupported jsonb version") => {}
         Err(error) => assert_ne!(error.sqlstate, sqlstate::INTERNAL_ERROR, "{error:?}"),
     }
 }

@@ -150,7 +150,7 @@ fn places<'a>(whole: &'a Array, wanted: &'a Datum) -> Result<impl Iterator<Item 
         return Err(Error::unsupported(what));
     }
     let lower = whole.dimensions().first().map_or(1, |dimension| dimension.lower);
-    let places = (lower..).zip(0..whole.len());
+    let places = (lower..=i32::MAX).zip(0..whole.len());
     Ok(places.filter(|(_, row)| is_same(whole.elements(), *row, wanted)).map(|(at, _)| at))
 }
 

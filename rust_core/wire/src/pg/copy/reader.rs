@@ -302,7 +302,8 @@ fn binary_head(bytes: &[u8]) -> Result<Option<usize>> {
 fn binary_row_bytes(bytes: &[u8]) -> usize {
     let mut end = 2;
     for _ in 0..number(bytes, 0).map_or(0, i16::from_be_bytes) {
-        let Some(length) = number(bytes, end).map(i32::from_be_bytes) else { break };
+        let length = number(bytes, end).map(i32::from_be_bytes);
+        let Some(length) = length.filter(|length| *length >= -1) else { break };
         end += 4 + usize::try_from(length).unwrap_or(0);
     }
     end
