@@ -48,6 +48,11 @@ JOIN = """
     SELECT count(*) FROM flights a JOIN flights b ON a.dest = b.dest
     WHERE a.tailnum || b.tailnum || a.origin LIKE '%N1%N2%N3%N4%'
 """
+#: Too long for any machine to finish before it is cancelled.
+ENDLESS_JOIN = """
+    SELECT count(*) FROM flights a JOIN flights b USING (dest) JOIN flights c USING (dest)
+    WHERE a.tailnum || b.tailnum || c.tailnum LIKE '%N1%N2%N3%N4%'
+"""
 RANGE = "SELECT count(*), sum(n) FROM points WHERE k BETWEEN $1 AND $2"
 EVERYTHING = "SELECT * FROM flights"
 GROUPS = """
@@ -248,23 +253,24 @@ def test_a_long_join_ends_when_it_is_cancelled(cluster: Cluster, through: str) -
 
         def run() -> None:
             with pytest.raises(psycopg.errors.QueryCanceled, match="user request"):
-                db.execute(JOIN).fetchall()
+                db.execute(ENDLESS_JOIN).fetchall()
             moments.append(time.perf_counter())
 
         def cancel() -> None:
-            wait_until(node, "the join runs", lambda: requests(leader) > 0)
+            wait_until(node, "the join runs", lambda: work_in_progress(cluster) > 0)
             moments.append(time.perf_counter())
             db.cancel_safe(timeout=LOOK_S)
 
         at_once(run, cancel)
     asked, ended = moments
     assert ended - asked <= WAIT_S_MAX
-    wait_until(leader, "nothing is left of the join", lambda: requests(leader) == 0)
+    wait_until(leader, "nothing is left of the join", lambda: work_in_progress(cluster) == 0)
 
 
-def requests(node: NodeProcess) -> int:
-    """Return how many requests at groups that a node leads have not ended."""
-    return metric(node, "phantomdb_requests")
+def work_in_progress(cluster: Cluster) -> int:
+    """Count the leaders' requests, and the fragments in which a gateway runs a large query."""
+    names = ("phantomdb_requests", "phantomdb_fragments_running")
+    return sum(metric(node, name) for node in cluster.nodes for name in names)
 
 
 def drain(node: NodeProcess, sql: str) -> int:
