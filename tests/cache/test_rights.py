@@ -1,8 +1,12 @@
 """A role's rights hold in scripts, transactions and subscriptions, and after they change."""
 
+import time
+
 import pytest
 from kit.cluster import wait_until
 from kit.resp import Raw, login_role, without_connect
+
+from phantomdb.serve.admin.login import APART_S
 
 
 @pytest.fixture
@@ -12,18 +16,27 @@ def member(cache_node, cache):  # noqa: ARG001 - it creates the cache's roles
         login_role(cache_node, "phantom_cache", "phantom_scripts") as login,
         Raw(cache_node.resp.port) as raw,
     ):
-        assert raw("AUTH", *login.values()) == "+OK"
+        assert authenticate(raw, login["username"]) == "+OK"
         yield login["username"], raw
+
+
+def authenticate(raw, role):
+    """Return the reply to AUTH. Wrong passwords of earlier tests may throttle this host."""
+    reply = raw("AUTH", role, "a long one")
+    if "too many wrong passwords" not in reply:
+        return reply
+    time.sleep(APART_S)
+    return raw("AUTH", role, "a long one")
 
 
 def log_in(node, role):
     with Raw(node.resp.port) as raw:
-        return raw("AUTH", role, "a long one")
+        return authenticate(raw, role)
 
 
 def test_a_script_has_no_more_rights_than_its_client(cache_node, raw):
     with login_role(cache_node, "phantom_scripts") as login, Raw(cache_node.resp.port) as runner:
-        runner("AUTH", *login.values())
+        assert authenticate(runner, login["username"]) == "+OK"
         raw("SUBSCRIBE", "orders")
         for words in ("'publish', 'orders', 'x'", "'flushall'", "'keys', '*'", "'dbsize'"):
             for call in ("call", "pcall"):
@@ -52,7 +65,7 @@ def test_a_subscriber_that_changes_to_a_role_without_the_right_is_closed(cache_n
     raw("HELLO", 3)
     raw("SUBSCRIBE", "payments")
     with login_role(cache_node) as login:
-        assert raw("AUTH", *login.values()) == "+OK"
+        assert authenticate(raw, login["username"]) == "+OK"
         with pytest.raises(EOFError):
             raw.read()
 

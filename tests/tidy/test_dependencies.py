@@ -50,6 +50,7 @@ USES = {"run", "client", "kubernetes", "test", "bench", "lint", "build", "data"}
 #: Names of modules that are not those of their packages.
 MODULES = {
     "_pytest": "pytest",
+    "xdist": "pytest-xdist",
     "md5": "md-5",
     "opensearchpy": "opensearch-py",
     "prometheus_client": "prometheus-client",
