@@ -16,6 +16,7 @@ __all__ = [
     "Security",
     "Serving",
     "check_setting",
+    "inject_panic",
     "is_password",
     "kv_id",
     "shard_of_text",
