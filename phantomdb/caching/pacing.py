@@ -13,6 +13,7 @@ from phantomdb.caching.limits import SLICE
 _T = TypeVar("_T")
 
 TURN_S = 0.005
+STRETCH_S = 0.02
 
 
 class Slices(Generic[_T]):
@@ -38,6 +39,22 @@ class Slices(Generic[_T]):
             check_time()
         self._is_first = False
         return elements
+
+
+class Pacer:
+    """Lets other tasks run between the commands of one transaction, which may need no I/O."""
+
+    def __init__(self) -> None:
+        self._due_at: float | None = None
+
+    async def pause_if_due(self) -> None:
+        """Yield if the last pause was `STRETCH_S` ago. Raises `OverBudget` past the deadline."""
+        if self._due_at is not None and trio.current_time() < self._due_at:
+            return
+        if self._due_at is not None:
+            await trio.lowlevel.checkpoint()
+            check_time()
+        self._due_at = trio.current_time() + STRETCH_S
 
 
 class Turn:

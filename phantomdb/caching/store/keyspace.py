@@ -11,7 +11,7 @@ from typing import TypeAlias, cast
 from phantomdb.base.budget import charge
 from phantomdb.base.world import Random
 from phantomdb.caching.limits import ELEMENT_BYTES, KEY_BYTES_MAX
-from phantomdb.caching.pacing import Slices
+from phantomdb.caching.pacing import Pacer, Slices
 from phantomdb.caching.replies import ReplyError
 from phantomdb.caching.store.bindings import Bindings
 from phantomdb.caching.store.entry import Entry, Items
@@ -127,6 +127,7 @@ class Keyspace:
         self.now_ms = 0
         #: The collections that the running command has opened.
         self._opened: list[Items] = []
+        self.pacer = Pacer()
         self._hidden: set[bytes] = set()
 
     def __getitem__(self, key: bytes) -> Entry:
