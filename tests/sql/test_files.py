@@ -24,6 +24,18 @@ DIFFERENCES = HERE / "differences.toml"
 UNDISTRIBUTED = HERE / "undistributed.toml"
 _TABLE = re.compile(r'\bCREATE TABLE (?:IF NOT EXISTS )?("[^"]+"|[\w.]+)', re.IGNORECASE)
 
+_LISTS_ROLES = re.compile(r"\bpg_(roles|user|authid|auth_members|group|shadow)\b")
+
+
+@pytest.fixture
+def file_node(name: str, node: NodeProcess, tmp_path: Path) -> Iterator[NodeProcess]:
+    """Give the shared node, or a new one to a file that would list the roles of other tests."""
+    if not _LISTS_ROLES.search((HERE / name).read_text()):
+        yield node
+        return
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        yield cluster.nodes[0]
+
 
 def run_file(
     name: str, protocol: str, wanted: Frontend, found: Frontend, *, is_distributed: bool = False
@@ -61,9 +73,9 @@ def run_file(
 @pytest.mark.parametrize("protocol", ["simple", "text", "binary"])
 @pytest.mark.parametrize("name", FILES)
 def test_a_statement_has_postgresqls_answer(
-    oracle: int, node: NodeProcess, name: str, protocol: str
+    oracle: int, file_node: NodeProcess, name: str, protocol: str
 ) -> None:
-    with Frontend.connect(oracle) as wanted, Frontend.connect(node.pg.port) as found:
+    with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
         run_file(name, protocol, wanted, found)
 
 
@@ -83,9 +95,9 @@ def test_a_follower_has_postgresqls_answer(oracle: int, follower: NodeProcess, n
 
 @pytest.mark.parametrize("name", FILES)
 def test_distributed_tables_have_postgresqls_answer(
-    oracle: int, sharding_node: NodeProcess, name: str
+    oracle: int, file_node: NodeProcess, name: str
 ) -> None:
-    with Frontend.connect(oracle) as wanted, Frontend.connect(sharding_node.pg.port) as found:
+    with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
         run_file(name, "simple", wanted, found, is_distributed=True)
 
 
