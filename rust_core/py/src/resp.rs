@@ -90,10 +90,12 @@ impl Resp {
         self.post(RespCommand::SetBoundGets(number, texts));
     }
 
+    #[expect(clippy::needless_pass_by_value, reason = "PyO3 extracts a list as a Vec")]
     fn touch(&self, ids: Vec<PyBackedBytes>) {
         self.touch_all(&ids);
     }
 
+    #[expect(clippy::needless_pass_by_value, reason = "PyO3 extracts a list as a Vec")]
     fn uses(&self, ids: Vec<PyBackedBytes>) -> Vec<(u64, u8)> {
         self.uses_of(&ids)
     }

@@ -174,8 +174,8 @@ fn only_set(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Opti
         if let Command::Insert(insert) = &planned.query.command { insert.rows.len() } else { 0 };
     let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
     // The shard of a row without a key does not depend on its row id.
-    let touches = || point.run(parameters, &eval).touches(&vec![[0; 12]; rows], false);
-    let touched = contain("routing", touches).ok()?;
+    let find_keys = || point.run(parameters, &eval).touches(&vec![[0; 12]; rows], false);
+    let touched = contain("routing", find_keys).ok()?;
     let mut sets = point.places(&touched).map(|(table, key, _)| table.set_of(key));
     let set = sets.next().or_else(|| Some(planned.tables.first()?.sets().start))?;
     let is_here = |table: &Arc<Table>| table.is_distributed() && table.sets().contains(&set);
