@@ -1,4 +1,4 @@
-"""What has happened to a cluster's rows since the other cluster last received its changes.
+"""The history of a cluster's rows since the other cluster last received its changes.
 
 A rewrite moves a table's rows to new storage, with new timestamps, so the feed cannot read across
 it. The link's hold retains the old storage too. The history is therefore read in pieces, between

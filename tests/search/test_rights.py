@@ -1,4 +1,4 @@
-"""What keeps a role from logging in to SQL keeps it from the documents."""
+"""A role that cannot log in to SQL cannot reach the documents either."""
 
 import base64
 import http.client

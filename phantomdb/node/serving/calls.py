@@ -27,7 +27,7 @@ REPORT_S = 0.5
 
 
 class Setup(NamedTuple):
-    """What a serving process learns from its node before it starts."""
+    """The configuration that a node passes to its serving process at start."""
 
     version: str
     generation: int
