@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from kit.cluster import wait_until
+from kit.cluster import running_cluster, wait_until
 from kit.resp import Raw, login_role, without_connect
 
 from phantomdb.serve.admin.login import APART_S
@@ -119,3 +119,11 @@ def test_a_role_needs_connect_on_the_database(cache_node, member, db):
         db.execute(f"GRANT CONNECT ON DATABASE postgres TO {role}")
         assert log_in(cache_node, role) == "+OK"
         db.execute(f"REVOKE CONNECT ON DATABASE postgres FROM {role}")
+
+
+def test_flushall_needs_the_right_before_any_key_was_written(tmp_path):
+    with running_cluster(tmp_path, nodes=1, serves_resp=True) as cluster:
+        node = cluster.nodes[0]
+        with login_role(node) as login, Raw(node.resp.port) as stranger:
+            assert authenticate(stranger, login["username"]) == "+OK"
+            assert stranger("FLUSHALL").startswith("-NOPERM")

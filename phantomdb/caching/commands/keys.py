@@ -282,6 +282,8 @@ async def _dbsize(db: Keyspace, _args: Args) -> Reply:
 async def _flush(db: Keyspace, args: Args, *, is_all: bool) -> Reply:
     if [word.lower() for word in args] not in ([], [b"sync"], [b"async"]):
         raise syntax_error()
-    for number in await db.store.tables.databases() if is_all else [db.number]:
+    # The client's own database is included even without tables: TRUNCATE checks the role's rights.
+    others = await db.store.tables.databases() if is_all else []
+    for number in sorted({db.number, *others}):
         await db.databases[number].truncate()
     return OK
