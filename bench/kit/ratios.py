@@ -16,7 +16,7 @@ from itertools import groupby
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-RATIOS = tomllib.loads((ROOT / "bench" / "ratios.toml").read_text())
+RATIOS = tomllib.loads((ROOT / "bench" / "ratios.toml").read_text())["ratios"]
 SAVED, PICTURE = ROOT / "bench" / "ratios.json", ROOT / "docs" / "benchmarks.svg"
 #: A ratio that is below this share of the saved one fails the run.
 KEPT_SHARE = 0.75

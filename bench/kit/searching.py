@@ -112,9 +112,3 @@ def _is_complete(reply):
 def bulk_bodies(documents, size=2_000):
     lines = [f'{{"index":{{"_id":"{key}"}}}}\n{json.dumps(it)}\n' for key, it in documents.items()]
     return ["".join(lines[at : at + size]).encode() for at in range(0, len(lines), size)]
-
-
-def verdict(name, value, target, *, at_most=False):
-    is_met = value <= target if at_most else value >= target
-    wanted = f"target {'<=' if at_most else '>='} {target}"
-    return f"{name}: {value:.2f} ({wanted}: {'met' if is_met else 'missed'})"

@@ -20,13 +20,13 @@ import pytest
 from kit.backups import PROGRAM
 from kit.cluster import running_cluster, session
 from kit.servers import DURABLE, POSTGRES_BIN, postgres
+from kit.targets import verdict
 
 pytestmark = pytest.mark.timeout(3_600)
 
 MIB = int(os.environ.get("PHANTOMDB_BENCH_BACKUP_MIB", "1024"))
 ROW_BYTES = 1_000
 ROUNDS = 3
-TARGET = 1.5
 SAMPLE_S = 0.02
 
 
@@ -95,4 +95,4 @@ def test_full_backup(benchmark, tmp_path):
     benchmark.extra_info |= {what: round(value, 2) for what, value in figures.items()}
     print("", *(f"  {what}: {value:.2f}" for what, value in figures.items()), sep="\n")
     print(f"  rounds: {[round(it[0], 2) for it in ours]} and {[round(it[0], 2) for it in theirs]}")
-    print(f"  target at most {TARGET}x: {'met' if ours_s <= TARGET * theirs_s else 'MISSED'}")
+    print(verdict("backup", "time against pg_basebackup", ours_s / theirs_s))

@@ -2,7 +2,7 @@
 
     PHANTOMDB_BENCH_REQUESTS=20000 pytest -s bench/suites/test_cache_commands.py
 
-The target is 2,000 a second on one node, with redis-benchmark's 50 clients. The second test shows
+redis-benchmark's 50 clients connect to one node. The second test shows
 whether such load delays an election, which Python's one thread also schedules.
 """
 
@@ -17,6 +17,7 @@ from kit.cpu import used_s
 from kit.gauges import metric
 from kit.resp import Raw, redis_server
 from kit.table import Cell, row
+from kit.targets import verdict
 
 from phantomdb.client import view
 
@@ -60,9 +61,12 @@ def test_commands_served_by_python(tmp_path):
             assert raw("DBSIZE") == ":0"
         servers = {"Redis 7": peer, "one node": (node.resp.port, node.pid)}
         print("\n| Commands per second | Redis 7 | one node |")
+        rates = []
         for name, words in COMMANDS.items():
             cells = {it: measure(*server, words) for it, server in servers.items()}
             print(row(name, "Redis 7", cells))
+            rates.append(cells["one node"].rate)
+        print(verdict("cache_commands", "slowest command, per second", min(rates)))
         with Raw(node.resp.port) as raw:
             assert sum(map(int, raw("MGET", *raw("KEYS", "n:*")))) == REQUESTS
 

@@ -2,9 +2,8 @@
 
     PHANTOMDB_BENCH_REQUESTS=200000 pytest -s bench/suites/test_cache_shortcut.py
 
-There are 50 clients, values of 64 bytes, and 100,000 keys, which all exist. One node's targets
-are 0.9x for GET, 0.5x for GET in pipelines of 16, and 0.6x for SET. Three nodes keep three copies,
-and the clients connect to one of them, which leads about a third of the shards.
+There are 50 clients, values of 64 bytes, and 100,000 keys, which all exist. Three nodes keep three
+copies, and the clients connect to one of them, which leads about a third of the shards.
 `PHANTOMDB_BENCH_NODES=1` leaves them out.
 """
 
@@ -19,6 +18,7 @@ from kit.cpu import used_s
 from kit.endpoints import ROUNDS
 from kit.resp import Raw, redis_server
 from kit.table import Cell, figures, row
+from kit.targets import DECLARED, verdict
 
 REQUESTS = int(os.environ.get("PHANTOMDB_BENCH_REQUESTS", "200000"))
 NODES = int(os.environ.get("PHANTOMDB_BENCH_NODES", "3"))
@@ -82,3 +82,5 @@ def test_commands_of_the_shortcut(benchmark, servers, case):
     print(f"\n{row(case, PEER, cells)}")
     for name, cell in cells.items():
         print(f"  {name}: {cell.spread} a second, {cell.cpu:.1f} us")
+    if case in DECLARED["targets"]["cache_shortcut"]:
+        print(verdict("cache_shortcut", case, cells["one node"].rate / cells[PEER].rate))

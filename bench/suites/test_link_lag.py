@@ -22,6 +22,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
 from kit.regions import linked, run_sql, status, wait_equal, wait_for
 from kit.steady import settled
+from kit.targets import verdict
 
 pytestmark = pytest.mark.timeout(3_600)
 
@@ -34,7 +35,6 @@ CLIENTS = 16
 SAMPLE_EVERY = 20
 WRITES = int(SECONDS * RATE / CLIENTS) // SAMPLE_EVERY * SAMPLE_EVERY
 POLL_S = 0.02
-TARGET_S = 2.0
 
 
 def write(node, client, begin):
@@ -114,5 +114,5 @@ def test_lag_at_a_steady_rate_of_writes(benchmark, tmp_path):
     for name, value in figures.items():
         benchmark.extra_info[name] = round(value, 3)
         print(f"  {name}: {value:,.2f}")
-    verdict = "met" if p99 < TARGET_S and rate > 0.95 * RATE else "MISSED"
-    print(f"  p99 is {p99 / TARGET_S:.2f}x the target of {TARGET_S:g} s: {verdict}")
+    print(verdict("link_lag", "lag p99, s", p99))
+    print(verdict("link_lag", "share of the offered writes", rate / RATE))

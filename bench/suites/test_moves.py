@@ -20,6 +20,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import LOOK_S, running_cluster, session, wait_caught_up, wait_until
+from kit.targets import verdict
 
 from phantomdb.client import view
 
@@ -34,10 +35,10 @@ EVERY_S = 0.005
 SAMPLE_S = 0.05
 
 
-def report(benchmark, what: str, value: float, *, most: float) -> None:
+def report(benchmark, what: str, value: float) -> None:
     """Record a figure, and print it beside its target."""
     benchmark.extra_info[what] = round(value, 3)
-    print(f"  {what}: {value:.2f}; target at most {most:g}: {'met' if value <= most else 'MISSED'}")
+    print(verdict("moves", what, value))
 
 
 def anonymous_mib(pid: int) -> float:
@@ -100,9 +101,7 @@ def test_joiner_is_listed(benchmark, tmp_path):
         benchmark.pedantic(join, setup=settle, rounds=3, iterations=1)
         settle()
     print()
-    report(
-        benchmark, "from the process's start until all list it, s", benchmark.stats["max"], most=2
-    )
+    report(benchmark, "from the process's start until all list it, s", benchmark.stats["max"])
 
 
 def test_moving_a_large_shard(benchmark, tmp_path):
@@ -145,6 +144,6 @@ def test_moving_a_large_shard(benchmark, tmp_path):
     print(f"\n  {SHARD_MIB} MiB moved in {seconds:.1f} s, {SHARD_MIB / seconds:.1f} MiB/s")
     print(f"  p99 of writes: {p99(at_rest):.2f} ms at rest, {p99(moving):.2f} ms during the move")
     print(f"  extra memory by node, MiB: {', '.join(f'{it:.0f}' for it in extra)}")
-    report(benchmark, "longest write, ms", max(moving), most=250)
-    report(benchmark, "p99 during the move / at rest", p99(moving) / p99(at_rest), most=3)
-    report(benchmark, "most extra memory on a node, MiB", max(extra), most=256)
+    report(benchmark, "longest write, ms", max(moving))
+    report(benchmark, "p99 during the move / at rest", p99(moving) / p99(at_rest))
+    report(benchmark, "most extra memory on a node, MiB", max(extra))

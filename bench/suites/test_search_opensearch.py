@@ -13,7 +13,8 @@ from kit.cluster import running_cluster
 from kit.cpu import used_s
 from kit.opensearch import opensearch
 from kit.search import MAPPINGS, corpus, send
-from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer, verdict
+from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer
+from kit.targets import verdict
 
 pytestmark = pytest.mark.timeout(1_800)
 
@@ -76,15 +77,15 @@ def test_filtered_aggregations(benchmark, servers):
     ratios = benchmark.pedantic(measure, rounds=1, iterations=1)
     benchmark.extra_info.update(ratios, median=statistics.median(ratios.values()))
     print(", ".join(f"{kind} {it:.2f}x" for kind, it in ratios.items()))
-    print(verdict("median", statistics.median(ratios.values()), 2))
-    print(verdict("least", min(ratios.values()), 0.8))
+    print(verdict("search_opensearch", "aggregations, median", statistics.median(ratios.values())))
+    print(verdict("search_opensearch", "aggregations, least", min(ratios.values())))
 
 
 @pytest.mark.parametrize("kind", QUERIES)
 def test_query_rate(benchmark, servers, kind):
     rate = benchmark.pedantic(ratio, (servers, kind, QUERIES[kind], 16), rounds=1, iterations=1)
     benchmark.extra_info["rate"] = rate
-    print(verdict(f"{kind} queries", rate, 0.5))
+    print(verdict("search_opensearch", f"{kind} queries", rate))
 
 
 def test_bulk_until_searchable(servers, bodies):
@@ -92,7 +93,7 @@ def test_bulk_until_searchable(servers, bodies):
     runs = [fill(server, "again", bodies) for server in servers]
     for who, (took_s, cpu_s) in zip(NAMES, runs, strict=True):
         print(f"{who:11}{DOCUMENTS / took_s:8.0f} documents/s  {cpu_s:5.1f} s of CPU")
-    print(verdict("_bulk", runs[1][0] / runs[0][0], 0.6))
+    print(verdict("search_opensearch", "_bulk", runs[1][0] / runs[0][0]))
 
 
 def test_write_until_found(servers):
@@ -105,4 +106,6 @@ def test_write_until_found(servers):
         times_s.append(time.perf_counter() - began)
         assert found["count"] == 1
     print(f"p50 {1_000 * statistics.median(times_s):.1f} ms")
-    print(verdict("write until found, p99 in ms", 1_000 * sorted(times_s)[296], 20, at_most=True))
+    print(
+        verdict("search_opensearch", "write until found, p99 in ms", 1_000 * sorted(times_s)[296])
+    )

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 from kit.search import corpus
-from kit.searching import hammer, verdict
+from kit.searching import hammer
+from kit.targets import verdict
 from kit.validation.search import MIXED, fill, nodes_of
 
 pytestmark = pytest.mark.timeout(1_800)
@@ -36,4 +37,4 @@ def test_growth(tmp_path):
             f"{size:9,} documents: loaded in {load_s:.1f} s, {run}, peak {figures[-1][2]:.0f} MiB"
         )
     for name, small, large in zip(("load", "search", "memory"), *figures, strict=True):
-        print(verdict(f"{name} with ten times the data", large / small, 10, at_most=True))
+        print(verdict("search_scaling", f"{name} with ten times the data", large / small))

@@ -3,7 +3,7 @@
     PHANTOMDB_BENCH_BEFORE=OLD_VENV/bin/python pytest -s bench/suites/test_serving_hop.py
 
 The measure is the processor time of a node and its children for one request. Both nodes run at
-once and take turns, and the median ratio of the rounds counts. The target is under 1.15.
+once and take turns, and the median ratio of the rounds counts.
 """
 
 import json
@@ -17,6 +17,7 @@ from kit.cluster import running_cluster
 from kit.cpu import used_s
 from kit.search import client_of, corpus, load, send
 from kit.searching import QUERIES, hammer
+from kit.targets import verdict
 
 from phantomdb.client.processes import COMMAND
 
@@ -79,9 +80,12 @@ def test_the_hop_to_the_serving_process(tmp_path):
                 load(client, {}, name="written")
                 client.indices.refresh(index="read")
         print("\n| Processor time of a request | One process | With the child | Ratio |")
+        highest = 0
         for name, run in LOADS.items():
             rounds = [[cost_us(run, node) for node in nodes] for _ in range(1 + ROUNDS)][1:]
             old, new = map(statistics.median, zip(*rounds, strict=True))
             ratios = sorted(it[1] / it[0] for it in rounds)
             spread = f"{statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})"
             print(f"| {name} | {old:,.0f} µs | {new:,.0f} µs | {spread} |", flush=True)
+            highest = max(highest, statistics.median(ratios))
+        print(verdict("serving_hop", "highest ratio", highest))

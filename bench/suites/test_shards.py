@@ -26,6 +26,7 @@ from kit.endpoints import PEER, ROUNDS, Endpoint, connect, measure, peer_endpoin
 from kit.pgbench import SUMS, Ran, builtin, initialize, pgbench
 from kit.spread import start_shard_groups, wait_spread
 from kit.table import times_figures, times_row
+from kit.targets import verdict
 
 from phantomdb.client.processes import Cluster
 from phantomdb.demo.flights import FLIGHTS
@@ -83,12 +84,10 @@ def rate_and_cpu(run: Callable[..., Ran], endpoint: Endpoint) -> tuple[float, fl
     return ran.rate, (used_s(endpoint.pids) - before) / ran.count * 1e6
 
 
-def report(benchmark, what: str, value: float, *, least: float = 0, most: float = 0) -> None:
+def report(benchmark, test: str, what: str, value: float) -> None:
     """Record a figure, and print it beside its target."""
-    is_met = value >= least if least else value <= most
-    target = f"at least {least:g}" if least else f"at most {most:g}"
     benchmark.extra_info[what] = round(value, 3)
-    print(f"  {what}: {value:.2f}; target {target}: {'met' if is_met else 'MISSED'}")
+    print(verdict("shards", f"{test}: {what}", value))
 
 
 def time_in_turns(benchmark, what: str, cases: dict[str, Callable[[], float]]) -> dict[str, float]:
@@ -128,7 +127,7 @@ def test_idle(benchmark, peer, tmp_path):
     print(f"\n| | {' | '.join(used)} |")
     print(f"| idle, {IDLE_SHARDS} shards | {' | '.join(f'{it:.1f} %' for it in used.values())} |")
     del used[PEER]
-    report(benchmark, "busiest node, % of a core", max(used.values()), most=3)
+    report(benchmark, "idle", "busiest node, % of a core", max(used.values()))
 
 
 @pytest.mark.parametrize("clients", [1, 8])
@@ -143,7 +142,12 @@ def test_select_by_key(benchmark, peer, cluster, clients):
             assert found == [(77,)]
     take = partial(rate_and_cpu, partial(pgbench, script="point_select", clients=clients))
     cells = measure(benchmark, endpoints, f"select by key, c{clients}", take)
-    report(benchmark, "distributed / local", cells[DISTRIBUTED].rate / cells[LOCAL].rate, least=0.9)
+    report(
+        benchmark,
+        "select_by_key",
+        "distributed / local",
+        cells[DISTRIBUTED].rate / cells[LOCAL].rate,
+    )
 
 
 def test_two_updates(benchmark, peer, cluster):
@@ -169,7 +173,9 @@ def test_two_updates(benchmark, peer, cluster):
         "two shards": partial(median_ms, DISTRIBUTED, "two_shards"),
     }
     took = time_in_turns(benchmark, "two UPDATEs", cases)
-    report(benchmark, "two shards / one shard", took["two shards"] / took["one shard"], most=1.8)
+    report(
+        benchmark, "two_updates", "two shards / one shard", took["two shards"] / took["one shard"]
+    )
     for name, endpoint in endpoints.items():
         with connect(endpoint) as db:
             sums = db.execute("SELECT sum(balance) FROM wallets GROUP BY kind ORDER BY kind")
@@ -188,7 +194,7 @@ def test_tpcb(benchmark, peer, cluster):
     run = partial(builtin, script="tpcb-like", clients=8, protocol="prepared")
     cells = measure(benchmark, endpoints, "TPC-B, c8", partial(rate_and_cpu, run))
     ratio = cells[DISTRIBUTED].rate / cells[PEER].rate
-    report(benchmark, "distributed / postgres", ratio, least=0.35)
+    report(benchmark, "tpcb", "distributed / postgres", ratio)
     for name, endpoint in endpoints.items():
         with connect(endpoint) as db:
             [sums] = db.execute(SUMS)
@@ -212,8 +218,8 @@ def test_copy(benchmark, peer, cluster):
 
     cases = {name: partial(copy_ms, endpoint) for name, endpoint in endpoints.items()}
     took = time_in_turns(benchmark, f"COPY of {count:,} flights", cases)
-    report(benchmark, "local / postgres", took[LOCAL] / took[PEER], most=2)
-    report(benchmark, "distributed / postgres", took[DISTRIBUTED] / took[PEER], most=2.5)
+    report(benchmark, "copy", "local / postgres", took[LOCAL] / took[PEER])
+    report(benchmark, "copy", "distributed / postgres", took[DISTRIBUTED] / took[PEER])
 
 
 def test_group_by(benchmark, peer, cluster):
@@ -236,4 +242,4 @@ def test_group_by(benchmark, peer, cluster):
 
         cases = {name: partial(median_ms, db) for name, db in sessions.items()}
         took = time_in_turns(benchmark, "group by carrier", cases)
-    report(benchmark, "distributed / postgres", took[DISTRIBUTED] / took[PEER], most=0.6)
+    report(benchmark, "group_by", "distributed / postgres", took[DISTRIBUTED] / took[PEER])

@@ -21,6 +21,7 @@ from kit import tpch
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.endpoints import PEER, Endpoint, connect, peer_endpoint
 from kit.table import times_row
+from kit.targets import verdict
 from pytest_benchmark.fixture import BenchmarkFixture
 
 SCALE = os.environ.get("PHANTOM_TPCH_SCALE", "0.1")
@@ -86,4 +87,9 @@ def test_tpch(
             print(times_row(name, PEER, times), flush=True)
     mean, worst = statistics.geometric_mean(ratios.values()), max(ratios, key=ratios.__getitem__)
     print(f"geometric mean {mean:.2f}x, worst {worst} {ratios[worst]:.2f}x")
+    print(
+        verdict("tpch", f"geometric mean {'below' if float(SCALE) < 1 else 'from'} scale 1", mean)
+    )
+    print(verdict("tpch", "worst query", ratios[worst]))
+    print(verdict("tpch", "index builds", indexes_ms / peer_indexes_ms))
     benchmark.extra_info.update(ratios, mean=mean, indexes=indexes_ms / peer_indexes_ms)

@@ -17,6 +17,7 @@ from kit import cpu
 from kit.cluster import running_cluster
 from kit.endpoints import Endpoint, connect
 from kit.servers import DURABLE, postgres_server
+from kit.targets import verdict
 from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, binary, pgvector_programs, top_10
 
 ROWS = int(os.environ.get("PHANTOM_VECTORS", "100000"))
@@ -122,4 +123,6 @@ def test_beside_pgvector(benchmark, tmp_path):
         measure("1 %, our btree against the iterative scan", 10)
         peer_db.execute("CREATE INDEX ON items (bucket); ANALYZE; RESET enable_seqscan")
         measure("1 %, a btree on both sides", 10)
+    for what, ratio in ratios.items():
+        print(verdict("vectors", what, ratio))
     benchmark.extra_info.update(ratios)

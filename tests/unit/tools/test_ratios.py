@@ -4,7 +4,7 @@ import json
 from xml.etree import ElementTree as ET
 
 import pytest
-from kit import ratios
+from kit import ratios, targets
 
 
 def run(tmp_path, *, selects, copy):
@@ -37,3 +37,16 @@ def test_the_picture_in_the_manual_is_of_the_saved_run():
     saved = json.loads(ratios.SAVED.read_text())
     assert saved.keys() == ratios.RATIOS.keys()
     assert ratios.PICTURE.read_text() == ratios.picture(saved)
+
+
+@pytest.mark.parametrize(
+    ("suite", "name", "value", "ending"),
+    [
+        ("tpch", "worst query", 5, "target at most 5: met"),
+        ("tpch", "worst query", 5.1, "target at most 5: MISSED"),
+        ("cache_shortcut", "SET", 0.6, "target at least 0.6: met"),
+        ("cache_shortcut", "SET", 0.5, "target at least 0.6: MISSED"),
+    ],
+)
+def test_a_figure_is_judged_by_its_declared_target(suite, name, value, ending):
+    assert targets.verdict(suite, name, value).endswith(ending)
