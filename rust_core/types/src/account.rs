@@ -21,16 +21,16 @@ use phantom_base::{Error, Result, Set, sqlstate};
 
 use crate::SpillFiles;
 
-/// The largest share that may draw on what is kept for small ones, in bytes.
+/// The largest share that may use the reserve for small shares, in bytes.
 const SMALL_BYTES: usize = 64 << 10;
-/// One part in so many is kept for them.
+/// The reserve for small shares is the limit divided by this.
 const KEPT: usize = 16;
-/// Of what queries may have, one part in so many is kept for the eldest.
+/// The reserve for the oldest statement is the query budget divided by this.
 const ELDEST: usize = 4;
 /// The bytes that a task of a parallel query needs even when it spills: its operator's minimum, the
 /// spill buffers, a batch, and rows in flight.
 const TASK_BYTES: usize = 4 << 20;
-/// A query draws an eighth more than it needs, between these, in bytes.
+/// A query reserves an eighth more than it needs, clamped to these bounds, in bytes.
 const STEP_BYTES_MIN: usize = 64 << 10;
 const STEP_BYTES_MAX: usize = 1 << 20;
 
@@ -39,21 +39,21 @@ const STEP_BYTES_MAX: usize = 1 << 20;
 pub struct Account {
     limit: usize,
     held: AtomicUsize,
-    /// The most that was held since somebody last asked.
+    /// The most bytes held since `has_fallen_by` last returned true.
     peak: AtomicUsize,
     refused: AtomicU64,
     line: Mutex<Line>,
     spill_files: Option<Box<dyn SpillFiles>>,
 }
 
-/// Queries that hold more than a little, in the order in which they came.
+/// The queue of statements that hold more than a small share, oldest first.
 #[derive(Debug, Default)]
 struct Line {
     next: u64,
     places: Set<u64>,
 }
 
-/// A statement's place in the line, which it leaves on drop.
+/// A statement's position in the queue, which it leaves on drop.
 #[derive(Debug)]
 struct Place {
     account: Arc<Account>,
@@ -66,26 +66,26 @@ impl Drop for Place {
     }
 }
 
-/// The place that the fragments of one statement share, while any of them holds it.
+/// The queue position that the fragments of one statement share, while any of them holds it.
 type SharedPlace = Arc<Mutex<Weak<Place>>>;
 
-/// What one holder has drawn. The default is of no account, and never refused.
+/// One holder's reservation. The default share has no account and is never refused.
 #[derive(Debug, Default)]
 pub struct Share {
     account: Option<Arc<Account>>,
     held: usize,
-    /// Its place among queries.
+    /// The holder's position in the queue of statements.
     place: Option<Arc<Place>>,
     shared_place: Option<SharedPlace>,
 }
 
-/// What a query may hold.
+/// The memory limits of a query.
 #[derive(Clone, Debug)]
 pub struct QueryMemory {
-    /// Bytes of the values that it computes at once, and of the rows that it holds back. Without an
-    /// account, also of its operators.
+    /// The limit on the values that the query computes at once and on the rows that it buffers.
+    /// Without an account, it also limits the operators.
     pub bytes: usize,
-    /// The account; none where nobody shares, as in tests of one query.
+    /// The account; `None` if memory is not shared, as in tests of a single query.
     pub account: Option<Arc<Account>>,
     shared_place: Option<SharedPlace>,
 }
@@ -115,23 +115,23 @@ impl Account {
         (self.limit / 8 * 5).saturating_sub(others) / 4 * 3
     }
 
-    /// Bytes that can be held.
+    /// The most bytes that can be reserved.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// Bytes that are held.
+    /// The bytes currently reserved.
     pub fn held(&self) -> usize {
         self.held.load(Ordering::Relaxed)
     }
 
-    /// How often bytes were refused.
+    /// The number of refused reservations.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
 
-    /// Whether much less is held than at most since this last said so: `bytes` at least have come
-    /// back, and less than an eighth of that peak is left.
+    /// Whether usage has dropped sharply: the peak reached at least `bytes`, and less than an
+    /// eighth of it is still held. A true result resets the peak.
     pub fn has_fallen_by(&self, bytes: usize) -> bool {
         let (peak, held) = (self.peak.load(Ordering::Relaxed), self.held());
         let has_fallen = peak >= bytes && held < peak / 8;
@@ -146,7 +146,7 @@ impl Account {
         Share { account: Some(self.clone()), held: 0, place: None, shared_place: None }
     }
 
-    /// Draws bytes if less than `most` are held then.
+    /// Reserves `bytes` if the total then stays within `most`.
     fn draw(&self, bytes: usize, most: usize) -> bool {
         let fits = |held: usize| held.checked_add(bytes).filter(|held| *held <= most);
         // The numbers guard no other memory, so their order with other accesses does not matter.
@@ -162,7 +162,7 @@ impl Account {
         assert!(before >= bytes, "{bytes} bytes come back, and {before} were held");
     }
 
-    /// Draws bytes for a query; whether it got them.
+    /// Reserves `bytes` for a query. Returns false if they do not fit.
     fn draw_in_line(&self, bytes: usize, place: Option<u64>) -> bool {
         let most = self.limit - self.limit / KEPT;
         let is_eldest = |place| self.line.lock().places.first() == Some(&place);
@@ -202,15 +202,15 @@ impl Account {
 }
 
 impl Share {
-    /// Bytes that are drawn.
+    /// The bytes that this share has reserved.
     pub fn held(&self) -> usize {
         self.held
     }
 
-    /// Holds `bytes`, more or fewer than before.
+    /// Grows or shrinks the reservation to `bytes`.
     ///
     /// # Errors
-    /// `53200` where the account has not so many; the share stays as it was.
+    /// `53200` if the account has too little left; the share is then unchanged.
     pub fn resize(&mut self, bytes: usize) -> Result<()> {
         if bytes <= self.held {
             self.count(bytes);
@@ -227,7 +227,7 @@ impl Share {
         Ok(())
     }
 
-    /// Holds so many bytes more.
+    /// Reserves `bytes` more.
     ///
     /// # Errors
     /// As `resize`.
@@ -235,7 +235,7 @@ impl Share {
         self.resize(self.held.saturating_add(bytes))
     }
 
-    /// Holds `bytes` and something to go on with, so that it is seldom asked; for a query that grows.
+    /// Reserves `bytes` plus some headroom, so that a growing query rarely touches the account.
     ///
     /// # Errors
     /// As `resize`.
@@ -268,7 +268,7 @@ impl Share {
         self.resize(wanted)
     }
 
-    /// Holds `bytes`, whether or not they fit.
+    /// Sets the reservation to `bytes`, even beyond the limit.
     pub fn count(&mut self, bytes: usize) {
         let held = std::mem::replace(&mut self.held, bytes);
         let Some(account) = &self.account else { return };
@@ -280,7 +280,7 @@ impl Share {
         }
     }
 
-    /// Holds nothing.
+    /// Releases the whole reservation.
     pub fn release(&mut self) {
         self.count(0);
         self.place = None;
@@ -297,7 +297,7 @@ impl Share {
         }
     }
 
-    /// Whether it is of an account.
+    /// Whether the share belongs to an account.
     pub fn is_counted(&self) -> bool {
         self.account.is_some()
     }
@@ -320,7 +320,7 @@ impl QueryMemory {
         Self { bytes, account: Some(account), shared_place: None }
     }
 
-    /// The same for one statement with several fragments, which then count as one in the line.
+    /// The limits for a statement with several fragments, which share one position in the queue.
     #[must_use]
     pub fn for_fragments(&self) -> Self {
         Self { shared_place: Some(SharedPlace::default()), ..self.clone() }

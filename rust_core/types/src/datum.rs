@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::json::Json;
 use crate::{Array, Interval, Numeric, codec, type_id::TypeId, vector};
 
-/// One value. Which text type a `Text` has is the column's or expression's to say.
+/// One value. The column or expression determines the exact type of a `Text`.
 #[derive(Clone, Debug)]
 pub enum Datum {
     /// SQL's NULL, of any type.
@@ -31,7 +31,7 @@ pub enum Datum {
     Numeric(Numeric),
     /// `text`, `varchar`, `name`, `unknown`: UTF-8 without NUL.
     Text(Arc<str>),
-    /// `character(n)`, filled up with blanks; those at its end say nothing.
+    /// `character(n)`, padded with spaces. Trailing spaces are insignificant.
     Padded(Arc<str>),
     /// `"char"`: one byte.
     Char(u8),
@@ -48,26 +48,26 @@ pub enum Datum {
     /// `timestamptz`: microseconds since 2000-01-01 00:00 UTC; `i64::MAX` and `i64::MIN` are the
     /// infinities.
     TimestampTz(i64),
-    /// `time`: microseconds since midnight, at most those of a day.
+    /// `time`: microseconds since midnight, up to 24:00.
     Time(i64),
-    /// `timestamp`: microseconds since 2000-01-01 00:00 of a clock in no zone; the infinities are
-    /// those of `timestamptz`.
+    /// `timestamp`: microseconds since 2000-01-01 00:00, without a zone. The infinities are as for
+    /// `timestamptz`.
     Timestamp(i64),
     /// `interval`
     Interval(Interval),
-    /// An array, which knows its type.
+    /// An array, which carries its type.
     Array(Arc<Array>),
     /// `json`: the text as it was written.
     Json(Arc<str>),
-    /// `jsonb`: the bytes that `json` draws.
+    /// `jsonb`, in the encoding that the `json` module describes.
     Jsonb(Arc<[u8]>),
     /// `vector`
     Vector(Arc<[f32]>),
-    /// An OID that has a name, of `regclass` or one of its like.
+    /// An OID of an alias type such as `regclass`, or an enum label's position.
     Registered(TypeId, u32),
 }
 
-/// A value that somebody else holds: what codecs and formats take, from a `Datum` or a `Column`.
+/// A borrowed value from a `Datum` or a `Column`. Codecs and formats take this type.
 #[derive(Clone, Copy, Debug)]
 pub enum ValueRef<'a> {
     /// SQL's NULL, of any type.
@@ -88,7 +88,7 @@ pub enum ValueRef<'a> {
     Numeric(&'a Numeric),
     /// All text types.
     Text(&'a str),
-    /// `character(n)`, filled up with blanks; those at its end say nothing.
+    /// `character(n)`, padded with spaces. Trailing spaces are insignificant.
     Padded(&'a str),
     /// `"char"`: one byte.
     Char(u8),
@@ -104,14 +104,14 @@ pub enum ValueRef<'a> {
     Date(i32),
     /// `timestamptz`
     TimestampTz(i64),
-    /// `time`: microseconds since midnight, at most those of a day.
+    /// `time`: microseconds since midnight, up to 24:00.
     Time(i64),
-    /// `timestamp`: microseconds since 2000-01-01 00:00 of a clock in no zone; the infinities are
-    /// those of `timestamptz`.
+    /// `timestamp`: microseconds since 2000-01-01 00:00, without a zone. The infinities are as for
+    /// `timestamptz`.
     Timestamp(i64),
     /// `interval`
     Interval(Interval),
-    /// An array, which knows its type.
+    /// An array, which carries its type.
     Array(&'a Arc<Array>),
     /// `json`
     Json(&'a str),
@@ -119,7 +119,7 @@ pub enum ValueRef<'a> {
     Jsonb(&'a Arc<[u8]>),
     /// `vector`
     Vector(&'a Arc<[f32]>),
-    /// An OID that has a name, of `regclass` or one of its like.
+    /// An OID of an alias type such as `regclass`, or an enum label's position.
     Registered(TypeId, u32),
 }
 
@@ -161,7 +161,7 @@ impl ValueRef<'_> {
         matches!(self, Self::Null)
     }
 
-    /// The value, kept.
+    /// An owned copy of the value.
     pub fn to_datum(self) -> Datum {
         match self {
             Self::Null => Datum::Null,
@@ -192,7 +192,7 @@ impl ValueRef<'_> {
         }
     }
 
-    /// The whole number of any width, where this is one.
+    /// The value of an integer of any width; `None` for other types.
     pub fn as_i64(self) -> Option<i64> {
         match self {
             Self::Int2(value) => Some(value.into()),
@@ -224,7 +224,7 @@ impl ValueRef<'_> {
                 a.cmp(&b)
             }
             (Self::Array(a), Self::Array(b)) => a.compare(b),
-            // No operator compares `json`; who sorts rows by all that they hold does.
+            // `json` has no comparison operator, but a sort by whole rows needs an order.
             (Self::Json(a), Self::Json(b)) => a.cmp(b),
             (Self::Jsonb(a), Self::Jsonb(b)) => Json::new(a).compare(Json::new(b)),
             (Self::Vector(a), Self::Vector(b)) => vector::compare(a, b),
@@ -254,7 +254,7 @@ impl Datum {
         matches!(self, Self::Null)
     }
 
-    /// Bytes beside the value itself: of a text, of bytes, of an array, of JSON or a long numeric.
+    /// The bytes held on the heap by text, bytea, arrays, JSON, vectors and long numerics.
     pub fn heap_bytes(&self) -> usize {
         match self {
             Self::Text(text) | Self::Padded(text) | Self::Json(text) => text.len(),
@@ -266,7 +266,7 @@ impl Datum {
         }
     }
 
-    /// Whether the value can stand in a column of `ty`; NULL always can.
+    /// Whether the value can be stored in a column of type `ty`. NULL always can.
     pub fn fits(&self, ty: TypeId) -> bool {
         match self {
             Self::Null => true,
@@ -297,17 +297,17 @@ impl Datum {
         }
     }
 
-    /// The text, where this is one.
+    /// The text, if this is a text value.
     pub fn as_str(&self) -> Option<&str> {
         if let Self::Text(text) = self { Some(text) } else { None }
     }
 
-    /// The boolean, where this is one; NULL is `None`.
+    /// The boolean, if this is one; NULL gives `None`.
     pub fn as_bool(&self) -> Option<bool> {
         if let Self::Bool(value) = self { Some(*value) } else { None }
     }
 
-    /// The whole number of any width, where this is one.
+    /// The value of an integer of any width; `None` for other types.
     pub fn as_i64(&self) -> Option<i64> {
         ValueRef::from(self).as_i64()
     }
@@ -317,14 +317,14 @@ impl Datum {
         ValueRef::from(self).compare(ValueRef::from(other))
     }
 
-    /// A hash that equal values share, whatever their width or display scale; the same in every
-    /// process and version, for slots of distributed tables rest on it.
+    /// A hash that equal values share, whatever their width or display scale. It is the same in
+    /// every process and version, because the slots of distributed tables depend on it.
     pub fn hash(&self) -> u64 {
         codec::key::hash(self)
     }
 }
 
-/// What counts of a `character(n)`: all but the blanks at its end.
+/// The significant part of a `character(n)`: the text without trailing spaces.
 pub(crate) fn unpadded(text: &str) -> &str {
     text.trim_end_matches(' ')
 }

@@ -11,37 +11,37 @@ use phantom_base::{Map, Random, Result, SecureRandom, Set};
 use crate::sequences::{SequenceNews, SequenceValues, Sequences};
 use crate::{Column, Datum, Meter, Selection, SessionFormat, TypeId};
 
-/// What a call costs beside what it looks at, in steps.
+/// The fixed cost of a call, in steps.
 const CALL_STEPS: usize = 32;
-/// Bytes of produced values after which the meter is told.
+/// Produced values are charged to the meter in chunks of this many bytes.
 pub(crate) const GROWN_BYTES: usize = 64 << 10;
 
-/// What an expression may know of its statement.
+/// The statement's state that expressions can read.
 #[derive(Clone, Debug)]
 pub struct EvalContext {
     /// `now()`: microseconds since 2000-01-01 UTC.
     pub transaction_time: i64,
     /// `statement_timestamp()`: microseconds since 2000-01-01 UTC.
     pub statement_time: i64,
-    /// The session's settings about the form of values.
+    /// The session's formatting settings.
     pub format: Arc<SessionFormat>,
     /// `current_database()`
     pub database: Arc<str>,
     /// `version()`
     pub server_version: Arc<str>,
-    /// What the evaluation may spend.
+    /// The evaluation's budget of work and memory.
     pub meter: Meter,
-    /// What volatile functions draw.
+    /// The state that volatile functions use.
     pub draws: Draws,
 }
 
-/// Random numbers of one evaluation, and values of sequences that are set aside for it. A copy draws
+/// The random numbers of one evaluation, and the sequence values reserved for it. A clone yields
 /// the same ones again.
 #[derive(Clone, Debug)]
 pub struct Draws {
     random: RefCell<SecureRandom>,
     pub(crate) sequences: Sequences,
-    /// Who can be signalled; `None` where nobody can.
+    /// The sessions that can be signalled; `None` if signalling is unavailable.
     sessions: Option<Arc<Reach>>,
     /// `phantom.clock()`: the cluster's time in Unix milliseconds.
     pub(crate) clock_ms: Option<i64>,
@@ -54,11 +54,11 @@ pub struct Draws {
 pub struct Reach {
     /// The pids that sessions of this node can have.
     pub own: std::ops::Range<u32>,
-    /// Those of them that there are. Who is on another node is not known here.
+    /// The pids in `own` that are in use. Sessions on other nodes are not known here.
     pub live: Set<u32>,
-    /// For whom sessions wait that wait for locks.
+    /// For each session that waits for a lock, the sessions that block it.
     pub blocking: Map<u32, Vec<u32>>,
-    /// Those that it may signal; `None` is all.
+    /// The pids that the current role may signal; `None` means all.
     pub permitted: Option<Set<u32>>,
 }
 
@@ -70,7 +70,7 @@ impl Reach {
 }
 
 impl Draws {
-    /// Creates an evaluation's own numbers, which reveal nothing about `source`.
+    /// Seeds an evaluation's own generator, whose output reveals nothing about `source`.
     pub fn of(source: &mut SecureRandom) -> Self {
         Self { random: RefCell::new(SecureRandom::drawn(source)), ..Self::default() }
     }
@@ -86,37 +86,38 @@ impl Draws {
         self.row_version.set(version.map(u64::cast_signed));
     }
 
-    /// Lets it signal sessions.
+    /// Sets the sessions that the evaluation can signal.
     #[must_use]
     pub fn reaching(self, sessions: Option<Arc<Reach>>) -> Self {
         Self { sessions, ..self }
     }
 
-    /// Whether a session is there that it may not signal.
+    /// Whether the session exists and the current role may not signal it.
     pub(crate) fn is_barred_from(&self, pid: u32) -> bool {
         let permits = |reach: &Reach| reach.permitted.as_ref().is_none_or(|all| all.contains(&pid));
         self.sessions.as_ref().is_some_and(|reach| reach.has(pid) && !permits(reach))
     }
 
-    /// Signals a session; whether there is one. `None` where no sessions are at hand.
+    /// Records a signal, and returns whether the session exists. `None` if signalling is
+    /// unavailable.
     pub(crate) fn signal(&self, pid: u32, ends: bool) -> Option<bool> {
         let is_there = self.sessions.as_ref()?.has(pid);
         self.sequences.signal(pid, ends);
         Some(is_there)
     }
 
-    /// For whom a session waits; `None` where nobody knows.
+    /// The sessions that block `pid`; `None` if session information is unavailable.
     pub(crate) fn blocking(&self, pid: u32) -> Option<&[u32]> {
         let sessions = self.sessions.as_ref()?;
         Some(sessions.blocking.get(&pid).map_or(&[], Vec::as_slice))
     }
 
-    /// Adds values of sequences.
+    /// Adds reserved sequence values.
     pub fn add(&self, values: Vec<SequenceValues>) {
         self.sequences.add(values);
     }
 
-    /// Values that were not drawn.
+    /// The reserved sequence values that were not used.
     pub fn unused(&self) -> Vec<SequenceValues> {
         self.sequences.unused()
     }
@@ -126,19 +127,19 @@ impl Draws {
         self.random.borrow_mut().next_u64()
     }
 
-    /// What was done to sequences.
+    /// The side effects recorded so far.
     pub fn news(&self) -> SequenceNews {
         self.sequences.news()
     }
 
-    /// The values drawn, if all that were set aside count as drawn.
+    /// The sequence values drawn, counting all reserved ones as drawn.
     pub fn news_if_used_up(&self) -> SequenceNews {
         self.sequences.news_if_used_up()
     }
 }
 
 impl Default for Draws {
-    /// The same numbers each time: for what draws none.
+    /// Uses a fixed seed, for evaluations that need no random numbers.
     fn default() -> Self {
         let random = RefCell::new(SecureRandom::new([0; 32]));
         let (sequences, row_version) = (Sequences::default(), Cell::default());
@@ -149,7 +150,7 @@ impl Default for Draws {
 /// An argument of a kernel over a batch.
 #[derive(Clone, Copy, Debug)]
 pub enum Argument<'a> {
-    /// A value a row.
+    /// One value per row.
     Column(&'a Column),
     /// The same value for all rows.
     Constant(&'a Datum),
@@ -176,13 +177,11 @@ impl Argument<'_> {
 /// Evaluates one row.
 pub type ScalarFn = fn(&[Datum], &EvalContext) -> Result<Datum>;
 
-/// Evaluates one row where the type of the result is told by those of the arguments, or by what is
-/// asked for: it is given.
+/// Evaluates one row of a procedure whose result type depends on the call. The type is passed in.
 pub type TypedFn = fn(TypeId, &[Datum], &EvalContext) -> Result<Datum>;
 
-/// Evaluates the rows of a selection; the column is as long as the batch, and what it holds in
-/// rows outside the selection is unspecified. NULL arguments give NULL: only strict procedures
-/// have one.
+/// Evaluates the selected rows. The result is as long as the batch, and unspecified in other rows.
+/// NULL arguments give NULL, so only strict procedures have such a function.
 pub type VectorFn = fn(&[Argument<'_>], Selection<'_>, &EvalContext) -> Result<Column>;
 
 /// The code of a procedure.
@@ -204,7 +203,7 @@ impl Kernel {
         Self { scalar: Scalar::Plain(scalar), vector: None }
     }
 
-    /// A kernel that is evaluated row by row and told what type to return.
+    /// A row-by-row kernel that receives its result type.
     pub const fn typed(scalar: TypedFn) -> Self {
         Self { scalar: Scalar::Typed(scalar), vector: None }
     }
@@ -214,8 +213,8 @@ impl Kernel {
         Self { scalar: Scalar::Plain(scalar), vector: Some(vector) }
     }
 
-    /// One row; a strict kernel is not run when an argument is NULL. The meter has the steps then;
-    /// the bytes of the value are the caller's to take.
+    /// Evaluates one row. A strict kernel is skipped if an argument is NULL. Charges steps to the
+    /// meter; the caller must charge the result's bytes.
     pub fn call(
         &self,
         (strict, returns): (bool, TypeId),
@@ -233,8 +232,8 @@ impl Kernel {
         }
     }
 
-    /// The rows of `selection`; the column has type `returns` and the length of the batch. The meter
-    /// has its bytes then, where those vary.
+    /// Evaluates the selected rows. The result has type `returns` and the length of the batch.
+    /// Variable-size results are charged to the meter.
     pub fn evaluate(
         &self,
         (strict, returns): (bool, TypeId),

@@ -1,6 +1,6 @@
 //! PostgreSQL's types: values, formats, operators, casts, row and key codecs.
 //!
-//! - `datum` is one value, `batch` many of one type side by side; both know NULL. An `array` is a
+//! - `datum` is one value, and `batch` holds columns of values; both support NULL. An `array` is a
 //!   value that holds such a column.
 //! - `format` turns values into PostgreSQL's text and binary forms and back; what a session can set
 //!   (`DateStyle`, `TimeZone`, `extra_float_digits`) is an argument, never a global.

@@ -18,27 +18,28 @@ use phantom_base::{Error, Result, sqlstate};
 
 use crate::account::{QueryMemory, Share};
 
-/// Steps of what is evaluated where others wait for the thread: a millisecond or two.
+/// The step budget on a thread that other work is waiting for: a millisecond or two.
 const BRIEF_STEPS: u64 = 1_500_000;
-/// Bytes that such an evaluation may hold.
+/// The memory budget of such an evaluation, in bytes.
 const BRIEF_BYTES: usize = 4 << 20;
-/// Steps that the constants of one statement may cost while it is bound.
+/// The step budget for folding the constants of one statement.
 const FOLD_STEPS: u64 = 1_000_000;
-/// Bytes of the largest constant that is made of others: plans are kept, and many of them.
+/// The largest folded constant, in bytes. It is small because many plans are cached.
 const FOLD_BYTES: usize = 8 << 10;
-/// How many steps a loop takes before it looks at the meter again.
+/// The number of steps that a loop accumulates before charging the meter.
 const PACE_STEPS: usize = 1 << 16;
 
-/// See the module.
+/// Tracks the steps and bytes that one evaluation uses, and its cancellation.
 #[derive(Debug)]
 pub struct Meter {
-    /// Steps that are left.
+    /// The remaining steps.
     steps: Cell<u64>,
-    /// Bytes that values may take.
+    /// The memory limit, in bytes.
     room: Cell<usize>,
-    /// Bytes of it that need not be asked for: all, or as many as are drawn on the account.
+    /// The bytes usable without a new reservation: all of `room`, or the amount reserved from the
+    /// account.
     granted: Cell<usize>,
-    /// Bytes that they take.
+    /// The bytes in use.
     held: Cell<usize>,
     share: RefCell<Share>,
     ran_out: Cell<bool>,
@@ -46,7 +47,7 @@ pub struct Meter {
 }
 
 impl Clone for Meter {
-    /// Of the same bounds and the same account, and holding nothing.
+    /// A meter with the same limits and account that holds no memory.
     fn clone(&self) -> Self {
         let share = self.share.borrow().another();
         Self::of(self.steps.get(), self.room.get(), share, self.cancelled.clone())
@@ -60,17 +61,18 @@ impl Default for Meter {
 }
 
 impl Meter {
-    /// For what is evaluated where others wait for the thread.
+    /// A small budget, for a thread that other work is waiting for.
     pub fn brief() -> Self {
         Self::of(BRIEF_STEPS, BRIEF_BYTES, Share::default(), None)
     }
 
-    /// For constants that are made of constants while a statement is bound.
+    /// The budget for constant folding in the binder.
     pub fn folding() -> Self {
         Self::of(FOLD_STEPS, FOLD_BYTES, Share::default(), None)
     }
 
-    /// For a query on a worker: it ends when the flag is set, and may hold what the query may.
+    /// The budget of a query on a worker: unlimited steps until `cancelled` is set, and the query's
+    /// memory limit.
     pub fn of_query(memory: &QueryMemory, cancelled: Arc<AtomicBool>) -> Self {
         Self::of(u64::MAX, memory.bytes, memory.share(), Some(cancelled))
     }
@@ -89,10 +91,10 @@ impl Meter {
         meter
     }
 
-    /// Takes steps.
+    /// Charges steps to the meter.
     ///
     /// # Errors
-    /// `57014` once the statement is cancelled; any other where they are not left.
+    /// `57014` once the statement is cancelled; another error if the steps are exhausted.
     #[inline]
     pub fn spend(&self, steps: usize) -> Result<()> {
         match self.steps.get().checked_sub(steps as u64) {
@@ -104,10 +106,10 @@ impl Meter {
         }
     }
 
-    /// Whether `bytes` more can be held; they are not taken, but drawn on the account.
+    /// Checks that `bytes` more would fit. They are reserved from the account but not yet charged.
     ///
     /// # Errors
-    /// `53200` where they cannot.
+    /// `53200` if they do not fit.
     #[inline]
     pub fn afford(&self, bytes: usize) -> Result<()> {
         match self.held.get().checked_add(bytes) {
@@ -128,12 +130,12 @@ impl Meter {
         Ok(())
     }
 
-    /// Bytes that are held.
+    /// The bytes in use.
     pub fn held(&self) -> usize {
         self.held.get()
     }
 
-    /// Says how many bytes are held now that values are gone.
+    /// Sets the bytes in use, after values were dropped.
     pub fn settle(&self, held: usize) {
         self.held.set(held);
     }
@@ -148,7 +150,7 @@ impl Meter {
         self.grow(bytes)
     }
 
-    /// Holds nothing, and may hold `room` bytes. What was drawn on the account goes back.
+    /// Resets the meter to no bytes in use and a limit of `room`, and releases its reservation.
     pub fn begin(&self, room: usize) {
         let mut share = self.share.borrow_mut();
         share.release();
@@ -170,7 +172,7 @@ impl Meter {
         self.ran_out.get()
     }
 
-    /// For a loop that takes many steps.
+    /// A counter for a long loop, which charges the meter in chunks.
     pub fn pace(&self) -> Pace<'_> {
         Pace { meter: self, due: 0 }
     }
@@ -199,7 +201,7 @@ impl Meter {
     }
 }
 
-/// Steps of a loop, told to its meter now and then.
+/// Accumulates the steps of a loop, and charges them to the meter in chunks.
 #[derive(Debug)]
 pub struct Pace<'a> {
     meter: &'a Meter,
@@ -207,7 +209,7 @@ pub struct Pace<'a> {
 }
 
 impl Pace<'_> {
-    /// The loop takes so many steps.
+    /// Counts `steps` more.
     ///
     /// # Errors
     /// As `Meter::spend`.
@@ -220,7 +222,7 @@ impl Pace<'_> {
         self.meter.spend(std::mem::take(&mut self.due))
     }
 
-    /// The loop has ended.
+    /// Charges the remaining steps at the end of the loop.
     ///
     /// # Errors
     /// As `Meter::spend`.

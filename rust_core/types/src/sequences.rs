@@ -8,20 +8,20 @@ use phantom_base::{Error, Result, Set, sqlstate};
 
 use crate::EvalContext;
 
-/// Values of a sequence that belong to one evaluation.
+/// A range of sequence values reserved for one evaluation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SequenceValues {
     /// The sequence's OID.
     pub sequence: u32,
-    /// The next one.
+    /// The next value.
     pub next: i64,
-    /// From one to the next.
+    /// The sequence's increment.
     pub increment: i64,
-    /// How many there are.
+    /// The number of values left.
     pub left: u64,
-    /// Whether one came before them.
+    /// Whether the sequence has returned a value before `next`.
     pub is_called: bool,
-    /// What is told behind the last one, if the sequence ends there.
+    /// The error to raise after the last value, if the sequence is exhausted there.
     pub end: Option<Error>,
 }
 
@@ -65,21 +65,21 @@ impl Notification {
     }
 }
 
-/// What an evaluation has done beside its value: to sequences, and to other sessions.
+/// The side effects of an evaluation on sequences and on other sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SequenceNews {
-    /// The last value that was drawn of each; of the last one drawn from, last.
+    /// The last value drawn from each sequence, with the most recently used sequence last.
     pub drawn: Vec<(u32, i64)>,
-    /// What `setval` says, in its order: the sequence, a value, and whether that counts as given out.
+    /// The `setval` calls in order: sequence, value and `is_called`.
     pub set: Vec<(u32, i64, bool)>,
-    /// Sessions whose statements are to end, by their pids; or they themselves, where that is true.
+    /// The pids to signal: false cancels the statement, true terminates the session.
     pub signals: Vec<(u32, bool)>,
     /// The distinct calls of `pg_notify`, in order.
     pub notifications: Vec<Notification>,
 }
 
 impl SequenceNews {
-    /// Whether there are none.
+    /// Whether there are no side effects.
     pub fn is_empty(&self) -> bool {
         self.drawn.is_empty()
             && self.set.is_empty()
@@ -92,13 +92,13 @@ impl SequenceNews {
         self.drawn.push((sequence, value));
     }
 
-    /// Only the values drawn, which is what remains of a statement that fails.
+    /// Keeps only the drawn values, which survive a failed statement.
     #[must_use]
     pub fn only_drawn(self) -> Self {
         Self { drawn: self.drawn, ..Self::default() }
     }
 
-    /// Adds what came later.
+    /// Appends later side effects.
     #[must_use]
     pub fn then(mut self, later: Self) -> Self {
         later.drawn.into_iter().for_each(|(sequence, value)| self.draw(sequence, value));
@@ -109,7 +109,7 @@ impl SequenceNews {
     }
 }
 
-/// What a sequence is like, for those that change where it stands.
+/// A sequence's name and bounds, which `setval` checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SequenceBounds {
     /// Its name.
@@ -120,10 +120,10 @@ pub struct SequenceBounds {
     pub max: i64,
 }
 
-/// What an evaluation ends with that wants more values of a sequence than were set aside.
+/// The error message of an evaluation that needs more sequence values than were reserved.
 const USED_UP: &str = "more values of a sequence are wanted than were set aside";
 
-/// Whether an evaluation has ended for want of values: it is begun again with more.
+/// Whether an evaluation ran out of reserved sequence values. It is then restarted with more.
 pub fn has_used_up_values(error: &Error) -> bool {
     error.sqlstate == sqlstate::INSUFFICIENT_RESOURCES && error.message == USED_UP
 }
@@ -171,14 +171,14 @@ impl Sequences {
         };
         let left = values.left - 1;
         let next = values.next;
-        // Behind the last one of all there may be no number.
+        // The addition can overflow after the sequence's last value, so it wraps.
         (values.left, values.next) = (left, next.wrapping_add(values.increment));
         values.is_called = true;
         self.news.borrow_mut().draw(sequence, next);
         Ok(next)
     }
 
-    /// The value that was drawn last, of a sequence or of any.
+    /// The last value drawn from `sequence`, or from any sequence if it is `None`.
     pub fn last_drawn(&self, sequence: Option<u32>) -> Option<i64> {
         let news = self.news.borrow();
         let mut drawn = news.drawn.iter().rev();
@@ -186,10 +186,10 @@ impl Sequences {
         drawn.find(is_meant).map(|(_, value)| *value)
     }
 
-    /// Where a sequence is: its last value, and whether that was given out.
+    /// A sequence's `last_value` and `is_called`.
     ///
     /// # Errors
-    /// What `has_used_up_values` knows, where nobody has said.
+    /// The error that `has_used_up_values` detects, if the sequence's state was not supplied.
     pub fn state(&self, sequence: u32) -> Result<(i64, bool)> {
         let all = self.values.borrow();
         let mut known = all.iter().filter(|values| values.sequence == sequence);
@@ -222,10 +222,10 @@ impl Sequences {
     }
 }
 
-/// What the catalog says of a sequence.
+/// Looks a sequence's bounds up in the catalog.
 ///
 /// # Errors
-/// `42809` for what is none.
+/// `42809` if the relation is not a sequence.
 pub(crate) fn bounds(cx: &EvalContext, oid: u32) -> Result<SequenceBounds> {
     let names = &cx.format.names;
     names.sequence(oid).ok_or_else(|| {

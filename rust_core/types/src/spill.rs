@@ -1,4 +1,4 @@
-//! The temporary files to which queries write what does not fit in memory.
+//! The temporary files to which queries write the data that does not fit in memory.
 //!
 //! This crate knows no file system: the node implements these traits.
 

@@ -11,25 +11,26 @@ use phantom_base::{Error, Result, sqlstate};
 use crate::datetime::{interval_fields, interval_typmod, pack_interval};
 use crate::{array, vector};
 
-/// OIDs of what users make begin here, as PostgreSQL's do.
+/// The first OID of user-defined objects, as in PostgreSQL.
 pub const FIRST_USER_OID: u32 = 16_384;
 
 /// The modifier of a type without one.
 pub const NO_TYPMOD: i32 = -1;
 
-/// Where types of users are that are named by their numbers. No schema of a user begins so.
+/// The pseudo-schema in which stored expressions name user-defined types by OID. Users cannot
+/// create a schema with this prefix.
 pub const KEPT_SCHEMA: &str = "pg_type";
 
-/// What PostgreSQL adds to lengths in modifiers, once the size of a header.
+/// The offset that PostgreSQL adds to lengths in type modifiers, historically the size of a header.
 const HEADER: i32 = 4;
 const NUMERIC_PRECISION_MAX: i32 = 1000;
 const NUMERIC_SCALE_LIMIT: i32 = 1000;
-/// Characters that a column of `varchar(n)` or `character(n)` may be declared to hold.
+/// The largest `n` in `varchar(n)` and `character(n)`.
 pub(crate) const LENGTH_MAX: i32 = 10_485_760;
 const FRACTION_DIGITS_MAX: i32 = 6;
 
-/// A type, by its OID in `pg_type`. One that is not listed here is no value's type, but for those of users:
-/// an enumerated type has an even number, and the type of its arrays the next one.
+/// A type, by its OID in `pg_type`. Values have only the types listed here and user-defined ones.
+/// An enum type has an even OID, and its array type the next one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TypeId(pub u32);
 
@@ -116,7 +117,7 @@ impl TypeId {
     pub const FLOAT8: Self = Self(701);
     /// A literal whose type nothing has decided yet.
     pub const UNKNOWN: Self = Self(705);
-    /// `character(n)`, filled up with blanks.
+    /// `character(n)`, padded with spaces.
     pub const BPCHAR: Self = Self(1042);
     /// `character varying`
     pub const VARCHAR: Self = Self(1043);
@@ -138,7 +139,7 @@ impl TypeId {
     pub const REGTYPE: Self = Self(2206);
     /// `uuid`
     pub const UUID: Self = Self(2950);
-    /// `pg_lsn`: a place in a log.
+    /// `pg_lsn`: a log position.
     pub const PG_LSN: Self = Self(3220);
     /// `jsonb`
     pub const JSONB: Self = Self(3802);
@@ -148,12 +149,13 @@ impl TypeId {
     pub const REGROLE: Self = Self(4096);
     /// `vector`, of pgvector. It has no fixed OID in PostgreSQL, so clients look it up by name.
     pub const VECTOR: Self = Self(9400);
-    /// `void`: what a function returns that is called for what it does. Its value is an empty text.
+    /// `void`: the result of a function that is called for its side effects. Its value is an empty
+    /// text.
     pub const VOID: Self = Self(2278);
     /// `"any"`: an argument of any type (`concat`). No value has it.
     pub const ANY: Self = Self(2276);
 
-    /// `anyarray`: with the five below, what a procedure takes whose types depend on each other.
+    /// `anyarray`. This and the next five are the polymorphic types.
     pub const ANYARRAY: Self = Self(2277);
     /// `anyelement`
     pub const ANYELEMENT: Self = Self(2283);
@@ -166,7 +168,7 @@ impl TypeId {
     /// `anycompatiblearray`
     pub const ANYCOMPATIBLEARRAY: Self = Self(5078);
 
-    /// What stands for other types; no value has one of these.
+    /// The pseudo-types that stand for other types. No value has one of these.
     pub const PSEUDO: [Self; 7] = [
         Self::ANY,
         Self::ANYARRAY,
@@ -189,7 +191,7 @@ impl TypeId {
         all
     };
 
-    /// All of them that are no arrays.
+    /// All value types except arrays.
     pub const PLAIN: [Self; 31] = [
         Self::BOOL,
         Self::BYTEA,
@@ -270,7 +272,7 @@ impl TypeId {
             Self::ANYCOMPATIBLEARRAY => {
                 ("anycompatiblearray", "anycompatiblearray", -1, Pseudo, false)
             }
-            // What users call theirs the catalog knows: see `Dictionary::type_name`.
+            // The names of user-defined types are in the catalog: see `Dictionary::type_name`.
             _ if self.is_enum() => ("enum", "enum", 4, Enum, false),
             _ => match array::names(self) {
                 Some((name, sql_name)) => (name, sql_name, -1, Array, false),
@@ -284,7 +286,7 @@ impl TypeId {
         self.facts().unwrap_or_else(|| panic!("type {} is not one of ours", self.0))
     }
 
-    /// Whether it stands for other types, so that no value has it.
+    /// Whether this is a pseudo-type that stands for other types, so that no value has it.
     pub fn is_pseudo(self) -> bool {
         self.category() == Category::Pseudo && self != Self::VOID
     }
@@ -308,8 +310,8 @@ impl TypeId {
         }
     }
 
-    /// The type with this `typname` or SQL name in any case, as `to_regtype` reads it. A modifier is
-    /// passed over.
+    /// The type with this `typname` or SQL name in any case, as `to_regtype` reads it. A modifier
+    /// is ignored.
     pub fn from_sql_name(name: &str) -> Option<Self> {
         let mut bare = name.trim().to_owned();
         if let (Some(open), Some(close)) = (bare.find('('), bare.find(')'))
@@ -320,7 +322,7 @@ impl TypeId {
         if let Some(element) = bare.trim_end().strip_suffix("[]") {
             return Self::from_sql_name(element)?.array();
         }
-        // In quotation marks stands the catalog's name, which is another for `"char"`.
+        // A quoted name is a `typname`, which makes `"char"` differ from `char`.
         if let Some(quoted) = bare.trim().strip_prefix('"') {
             return Self::from_name(quoted.strip_suffix('"')?);
         }
@@ -369,7 +371,7 @@ impl TypeId {
         matches!(self, Self::TEXT | Self::VARCHAR | Self::NAME | Self::UNKNOWN | Self::VOID)
     }
 
-    /// Whether values of the type are numbers that have names: OIDs, or positions of labels.
+    /// Whether values are numbers that print as names: OID alias types and enums.
     pub fn is_registered(self) -> bool {
         matches!(
             self,
@@ -382,7 +384,7 @@ impl TypeId {
         self.0 >= FIRST_USER_OID && self.0.is_multiple_of(2)
     }
 
-    /// The enumerated type that it is, or that it has arrays of.
+    /// The enum type itself, or the element type of an enum array.
     pub const fn enumeration(self) -> Option<Self> {
         if self.0 < FIRST_USER_OID { None } else { Some(Self(self.0 & !1)) }
     }
@@ -397,7 +399,7 @@ impl TypeId {
         matches!(self, Self::INT2 | Self::INT4 | Self::INT8)
     }
 
-    /// Whether the type's name may have modifiers behind it.
+    /// Whether the type accepts type modifiers.
     pub fn has_modifiers(self) -> bool {
         matches!(
             self.element().unwrap_or(self),
@@ -412,13 +414,13 @@ impl TypeId {
         )
     }
 
-    /// Whether values of the type are binary fractions of 4 or 8 bytes.
+    /// Whether this is `real` or `double precision`.
     pub fn is_float(self) -> bool {
         matches!(self, Self::FLOAT4 | Self::FLOAT8)
     }
 
-    /// The name with its modifier: `format_type(oid, typmod)`. A type of a user is named by its number,
-    /// as expressions are kept (`Dictionary::named`).
+    /// The name with its modifier: `format_type(oid, typmod)`. A user-defined type is named by OID,
+    /// as in stored expressions (`Dictionary::named`).
     pub fn format(self, typmod: i32) -> String {
         if let Some(of) = self.enumeration() {
             let array = if self.is_array() { "[]" } else { "" };
@@ -448,8 +450,8 @@ impl TypeId {
         }
     }
 
-    /// Packs the modifiers that were written behind a type's name. 22023 when one is out of range,
-    /// 42601 when the type takes none.
+    /// Packs the modifiers that were written behind a type's name. Fails with 22023 when one is out
+    /// of range, 42601 when the type takes none.
     pub fn pack_typmod(self, modifiers: &[i32]) -> Result<i32> {
         if modifiers.is_empty() {
             return Ok(NO_TYPMOD);
@@ -472,7 +474,7 @@ impl TypeId {
                 };
                 Err(invalid(format!("{name}({digits}){zone} precision must not be negative")))
             }
-            // PostgreSQL warns and goes on with 6; a warning has no way out of here.
+            // PostgreSQL warns and uses 6. This code cannot emit a warning.
             (Self::TIMESTAMPTZ | Self::TIMESTAMP | Self::TIME, &[digits]) => {
                 Ok(digits.min(FRACTION_DIGITS_MAX))
             }
@@ -526,7 +528,7 @@ fn pack_numeric(precision: i32, scale: i32) -> Result<i32> {
     Ok((precision << 16 | scale & 0x7ff) + HEADER)
 }
 
-/// The name with the fields and digits that a modifier keeps.
+/// The name of `interval` with a modifier's fields and precision.
 fn format_interval(typmod: i32) -> String {
     let Some((fields, digits)) = interval_typmod(typmod) else { return "interval".to_owned() };
     let fields = interval_fields(fields).unwrap_or("");
@@ -544,7 +546,7 @@ fn pack_length(length: i32, type_name: &str) -> Result<i32> {
     Ok(length + HEADER)
 }
 
-/// Precision and scale of a numeric's modifier; `None` when it says nothing.
+/// The precision and scale of a `numeric` modifier; `None` if there is no modifier.
 pub(crate) fn numeric_typmod(typmod: i32) -> Option<(i32, i32)> {
     if typmod < HEADER {
         return None;
@@ -554,7 +556,7 @@ pub(crate) fn numeric_typmod(typmod: i32) -> Option<(i32, i32)> {
     Some(((packed >> 16) & 0xffff, ((packed & 0x7ff) ^ 1024) - 1024))
 }
 
-/// The length in characters of a modifier of varchar or character; `None` when it says nothing.
+/// The length of a `varchar` or `character` modifier; `None` if there is no modifier.
 pub(crate) fn varchar_typmod(typmod: i32) -> Option<usize> {
     usize::try_from(typmod.checked_sub(HEADER)?).ok()
 }

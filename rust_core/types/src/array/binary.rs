@@ -13,13 +13,13 @@ use super::{Array, DIMENSIONS_MAX, Dimension, count, too_deep};
 use crate::format::binary;
 use crate::{Column, Datum, TypeId, ValueRef};
 
-/// Appends an array's bytes, whose elements `write` appends.
+/// Appends an array in binary format; `write` appends each element.
 pub(crate) fn write_binary(
     array: &Array,
     out: &mut Vec<u8>,
     write: impl Fn(ValueRef<'_>, &mut Vec<u8>),
 ) {
-    // The lists of catalogs have a dimension without elements too.
+    // An empty `int2vector` or `oidvector` still has one dimension.
     let none = [Dimension { length: 0, lower: 0 }];
     let is_empty_list = array.ty.is_vector() && array.dimensions.is_empty();
     let dimensions = if is_empty_list { &none } else { array.dimensions.as_slice() };
@@ -44,8 +44,8 @@ pub(crate) fn write_binary(
     }
 }
 
-/// Reads an array of type `ty`, whose elements `read` reads. 22P03 for bytes that are none, 42804 for
-/// elements of another type.
+/// Reads an array of type `ty`; `read` reads each element. Fails with 22P03 for malformed bytes and
+/// with 42804 for elements of another type.
 pub(crate) fn read_binary(
     ty: TypeId,
     reader: &mut Reader<'_>,
@@ -77,7 +77,8 @@ pub(crate) fn read_binary(
         shape.push(Dimension { length, lower });
     }
     let elements = count(&shape)?;
-    // Each has its length at least, so a forged count takes no memory ahead of input.
+    // Each element takes at least four bytes, so a forged count cannot allocate more than the input
+    // justifies.
     let mut column = Column::with_capacity(wanted, elements.min(reader.rest().len() / 4));
     for at in 1..=elements {
         let length = reader.i32_be().map_err(short)?;

@@ -1,4 +1,5 @@
-//! Arrays as text: `{1,NULL,"a, b"}`, `{{1,2},{3,4}}`, `[0:1]={a,b}`; the lists of catalogs as `1 2`.
+//! Arrays as text: `{1,NULL,"a, b"}`, `{{1,2},{3,4}}`, `[0:1]={a,b}`; `int2vector` and `oidvector`
+//! as `1 2`.
 
 use std::fmt::Write;
 
@@ -40,9 +41,10 @@ pub(crate) fn write_text(array: &Array, format: &SessionFormat, out: &mut String
 }
 
 impl Array {
-    /// Calls `f` for each element with how many braces open before it and close behind it.
+    /// Calls `f` for each element, with the number of braces that open before it and close after
+    /// it.
     pub(crate) fn each_with_braces(&self, mut f: impl FnMut(usize, usize, usize)) {
-        // How many elements each brace is around, the outermost first.
+        // The number of elements inside a pair of braces at each depth, outermost first.
         let mut sizes = vec![1; self.dimensions.len()];
         for at in (0..sizes.len()).rev() {
             let inner = sizes.get(at + 1).copied().unwrap_or(1);
@@ -66,7 +68,7 @@ fn write_element(value: ValueRef<'_>, format: &SessionFormat, out: &mut String) 
     }
 }
 
-/// The text of an element as it stands between braces.
+/// An element's text, quoted and escaped if an array literal requires it.
 pub(crate) fn element_text(text: &str) -> String {
     if is_bare(text) {
         return text.to_owned();
@@ -81,7 +83,8 @@ fn is_bare(text: &str) -> bool {
         && !text.contains(|c| matches!(c, '"' | '\\' | '{' | '}' | ',') || is_space(c))
 }
 
-/// Reads an array of type `ty`, each element by `read`. 22P02 for a text that is none.
+/// Parses an array of type `ty`; `read` parses each element. Fails with 22P02 for a malformed
+/// literal.
 pub(crate) fn read_text(
     ty: TypeId,
     text: &str,
@@ -132,7 +135,8 @@ pub(crate) fn read_text(
 struct Parser<'a> {
     text: &'a str,
     rest: &'a str,
-    /// How many parts the braces of each depth have, once the first such pair has closed.
+    /// The number of items at each depth, known once the first pair of braces at that depth has
+    /// closed.
     lengths: Vec<Option<i32>>,
     elements: Vec<Option<String>>,
 }
@@ -147,7 +151,7 @@ impl Parser<'_> {
         self.rest = self.rest.trim_start_matches(is_space);
     }
 
-    /// `[1:2][0:3]=`, if it is there.
+    /// Parses optional explicit bounds, such as `[1:2][0:3]=`.
     fn bounds(&mut self) -> Result<Vec<Dimension>> {
         let mut dimensions = Vec::new();
         self.skip_spaces();
@@ -172,7 +176,7 @@ impl Parser<'_> {
                 let message = "upper bound cannot be less than lower bound";
                 return Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
             }
-            // Beyond 32 bits it is more than an array may have, which `count` says.
+            // A length beyond 32 bits exceeds the array size limit, which `count` reports.
             let length = upper.checked_sub(lower).and_then(|length| length.checked_add(1));
             dimensions.push(Dimension { length: length.unwrap_or(i32::MAX), lower });
             self.skip_spaces();
@@ -186,7 +190,7 @@ impl Parser<'_> {
         Ok(dimensions)
     }
 
-    /// Digits and signs, of which C's `atoi` takes what is a number.
+    /// Consumes a run of digits and signs. A run that is no valid number yields 0.
     fn number(&mut self) -> Option<i32> {
         let is_of_number = |c: char| c.is_ascii_digit() || matches!(c, '-' | '+');
         let end = self.rest.find(|c| !is_of_number(c)).unwrap_or(self.rest.len());
@@ -195,7 +199,7 @@ impl Parser<'_> {
         (end > 0).then(|| number.parse().unwrap_or(0))
     }
 
-    /// What stands between a pair of braces, the first of which is next.
+    /// Parses a pair of braces and its contents. The opening brace is the next character.
     fn braces(&mut self, depth: usize) -> Result<()> {
         if depth == DIMENSIONS_MAX {
             return Err(too_deep(DIMENSIONS_MAX + 1));
@@ -269,7 +273,7 @@ impl Parser<'_> {
             self.elements.push(Some(text));
             return Ok(());
         }
-        // Spaces at its end do not count, unless they were escaped.
+        // Trailing spaces are dropped unless they were escaped.
         let (mut kept, mut has_escape) = (0, false);
         loop {
             let before = characters.as_str();

@@ -18,17 +18,17 @@ pub(crate) use binary::{read_binary, write_binary};
 pub(crate) use literal::{element_text, read_text, write_text};
 pub(crate) use types::names;
 
-/// The most dimensions, as in PostgreSQL.
+/// The maximum number of dimensions, as in PostgreSQL.
 pub const DIMENSIONS_MAX: usize = 6;
-/// The most elements, as in PostgreSQL.
+/// The maximum number of elements, as in PostgreSQL.
 const ELEMENTS_MAX: usize = 134_217_727;
 
-/// How far an array reaches in one direction.
+/// The length and lower bound of one array dimension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dimension {
-    /// How many subscripts there are.
+    /// The number of subscripts.
     pub length: i32,
-    /// The first of them.
+    /// The first subscript.
     pub lower: i32,
 }
 
@@ -39,7 +39,7 @@ impl Dimension {
     }
 }
 
-/// An array of a type.
+/// An array value with its type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Array {
     ty: TypeId,
@@ -48,27 +48,27 @@ pub struct Array {
 }
 
 impl Array {
-    /// One without elements.
+    /// An empty array.
     pub fn empty(ty: TypeId) -> Self {
         Self { ty, dimensions: Vec::new(), elements: Column::new(element_of(ty)) }
     }
 
-    /// One of a single dimension, which counts from 1; the lists of catalogs count from 0.
+    /// A one-dimensional array with lower bound 1, or 0 for `int2vector` and `oidvector`.
     pub fn list(ty: TypeId, elements: Column) -> Self {
         let length = i32::try_from(elements.len()).expect("a column is shorter than that");
         let dimension = Dimension { length, lower: i32::from(!ty.is_vector()) };
         Self::with_elements(ty, vec![dimension], elements)
     }
 
-    /// One of these values.
+    /// A one-dimensional array of these values.
     pub fn of<'a>(ty: TypeId, elements: impl IntoIterator<Item = &'a Datum>) -> Self {
         Self::list(ty, Column::from_datums(element_of(ty), elements))
     }
 
-    /// One of as many elements as the dimensions say.
+    /// An array with these dimensions, which must match the number of elements.
     ///
     /// # Errors
-    /// `54000` for more than an array may have, `22003` where a subscript would be none.
+    /// `54000` if the array exceeds the size limits, `22003` if a subscript would overflow.
     pub fn new(ty: TypeId, dimensions: Vec<Dimension>, elements: Column) -> Result<Self> {
         assert_eq!(count(&dimensions)?, elements.len(), "an element for each subscript");
         Ok(Self::with_elements(ty, dimensions, elements))
@@ -87,22 +87,22 @@ impl Array {
         self.ty
     }
 
-    /// How far it reaches; nothing where it has no elements.
+    /// The dimensions; an empty array has none.
     pub fn dimensions(&self) -> &[Dimension] {
         &self.dimensions
     }
 
-    /// All elements, the last subscript running fastest.
+    /// All elements, in row-major order.
     pub fn elements(&self) -> &Column {
         &self.elements
     }
 
-    /// How many elements.
+    /// The number of elements.
     pub fn len(&self) -> usize {
         self.elements.len()
     }
 
-    /// Whether there are none.
+    /// Whether the array has no elements.
     pub fn is_empty(&self) -> bool {
         self.elements.is_empty()
     }
@@ -112,7 +112,7 @@ impl Array {
         self.elements.size_bytes() + self.dimensions.len() * size_of::<Dimension>()
     }
 
-    /// The same elements as those of another array type of the same element.
+    /// The same array under another array type whose elements have the same representation.
     #[must_use]
     pub fn relabel(&self, ty: TypeId) -> Self {
         let mut elements = self.elements.clone();
@@ -122,8 +122,8 @@ impl Array {
         Self::with_elements(ty, self.dimensions.clone(), elements)
     }
 
-    /// PostgreSQL's order: element by element, then the shorter first, then by dimensions. Lists of
-    /// OIDs compare their lengths first.
+    /// PostgreSQL's order: element by element, then the shorter first, then by dimensions. Values
+    /// of `oidvector` compare their lengths first.
     pub fn compare(&self, other: &Self) -> Ordering {
         let by_length = self.len().cmp(&other.len());
         if self.ty == TypeId::OIDVECTOR && by_length.is_ne() {
@@ -145,11 +145,11 @@ impl Array {
 }
 
 fn element_of(ty: TypeId) -> TypeId {
-    // What stands under a NULL is an array of nothing that is known.
+    // The placeholder array in a NULL row has an unknown element type.
     ty.element().unwrap_or(TypeId::UNKNOWN)
 }
 
-/// How many elements there are in such dimensions.
+/// The number of elements in an array with these dimensions.
 ///
 /// # Errors
 /// As `Array::new`.

@@ -1,13 +1,13 @@
-//! Subscripts: one element, or those between bounds.
+//! Array subscripts and slices.
 
 use super::{Array, Dimension};
 use crate::Datum;
 
-/// The first and the last subscript of a slice; `None` is the array's own.
+/// The first and last subscript of a slice; `None` means the array's own bound.
 pub(crate) type Bounds = (Option<i32>, Option<i32>);
 
 impl Array {
-    /// The element at these subscripts; NULL where there is none, or where they are too few.
+    /// The element at these subscripts; NULL if they are out of range or their number is wrong.
     pub fn element(&self, subscripts: &[i32]) -> Datum {
         if self.dimensions.is_empty() || subscripts.len() != self.dimensions.len() {
             return Datum::Null;
@@ -22,7 +22,8 @@ impl Array {
         self.elements.datum(at)
     }
 
-    /// The elements between bounds, of all dimensions that have none given; they count from 1 then.
+    /// The slice within `bounds`. Dimensions without bounds are taken whole, and the result's lower
+    /// bounds are 1.
     pub(crate) fn slice(&self, bounds: &[Bounds]) -> Self {
         if self.dimensions.is_empty() || bounds.len() > self.dimensions.len() {
             return Self::empty(self.ty);

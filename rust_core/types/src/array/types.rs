@@ -1,7 +1,7 @@
 //! Array types and their element types, by PostgreSQL's OIDs.
 //!
-//! `int2vector` and `oidvector` are arrays too, as catalogs have them: they count from 0 and are
-//! printed without braces.
+//! `int2vector` and `oidvector`, which the system catalogs use, are arrays too. Their lower bound
+//! is 0, and they print without braces.
 
 use crate::TypeId;
 
@@ -82,7 +82,7 @@ const fn row(ty: TypeId) -> Option<&'static ArrayType> {
     None
 }
 
-/// `typname` and the name in messages of an array type.
+/// An array type's `typname` and its name in messages.
 pub(crate) const fn names(ty: TypeId) -> Option<(&'static str, &'static str)> {
     match row(ty) {
         Some(row) => Some((row.name, row.sql_name)),
@@ -91,13 +91,13 @@ pub(crate) const fn names(ty: TypeId) -> Option<(&'static str, &'static str)> {
     }
 }
 
-/// Whether it is the type of arrays of a user's type: their numbers follow each other.
+/// Whether `ty` is the array type of a user-defined enum. Its OID follows the enum's.
 const fn is_of_users(ty: TypeId) -> bool {
     ty.enumeration().is_some() && !ty.is_enum()
 }
 
 impl TypeId {
-    /// What an array type is of; `None` for all others.
+    /// The element type; `None` if this is not an array type.
     pub const fn element(self) -> Option<Self> {
         match row(self) {
             Some(row) => Some(row.element),
@@ -106,7 +106,7 @@ impl TypeId {
         }
     }
 
-    /// The type of arrays of this one, if there are any.
+    /// The array type with this element type, if one exists.
     pub fn array(self) -> Option<Self> {
         if self.is_enum() {
             return Some(Self(self.0 + 1));
@@ -119,7 +119,7 @@ impl TypeId {
         self.element().is_some()
     }
 
-    /// Whether it is one of the catalogs' lists of numbers.
+    /// Whether this is `int2vector` or `oidvector`.
     pub const fn is_vector(self) -> bool {
         matches!(self, Self::INT2VECTOR | Self::OIDVECTOR)
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::{Array, Datum, Interval, Nulls, Numeric, TextVector, TypeId, ValueRef, codec};
 
-/// The values of a column. Text stands for all text types.
+/// The values of a column. `Text` serves all text types.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Values {
     /// `boolean`
@@ -48,7 +48,7 @@ pub enum Values {
     Padded(TextVector),
     /// `"char"`
     Char(Vec<u8>),
-    /// `oid`, and OIDs that have names.
+    /// `oid` and the OID alias types, such as `regclass`.
     Oid(Vec<u32>),
     /// Arrays of one type.
     Array(Vec<Arc<Array>>),
@@ -60,7 +60,7 @@ pub enum Values {
     Vector(Vec<Arc<[f32]>>),
 }
 
-/// Does the same to whatever vector is inside.
+/// Evaluates `$body` on the inner vector, whatever the variant.
 macro_rules! each {
     ($values:expr, $v:ident => $body:expr) => {
         match $values {
@@ -88,7 +88,7 @@ macro_rules! each {
     };
 }
 
-/// Builds the same variant from what is made of the vector inside; text apart.
+/// Maps the inner vector and wraps the result in the same variant. Text vectors use `$text`.
 macro_rules! map_each {
     ($values:expr, $v:ident => $body:expr, $t:ident => $text:expr) => {
         match $values {
@@ -150,12 +150,12 @@ impl Values {
         }
     }
 
-    /// How many rows.
+    /// The number of rows.
     pub fn len(&self) -> usize {
         each!(self, values => values.len())
     }
 
-    /// Whether there are none.
+    /// Whether there are no rows.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -235,7 +235,7 @@ impl Column {
         Self { ty, values: Values::with_capacity(ty, rows), nulls: Nulls::none(0) }
     }
 
-    /// A column from its parts, which fit each other.
+    /// Assembles a column. The parts must agree in type and length.
     pub fn from_parts(ty: TypeId, values: Values, nulls: Nulls) -> Self {
         assert_eq!(values.len(), nulls.len(), "a bit for each value");
         let template = Values::with_capacity(ty, 0);
@@ -276,7 +276,7 @@ impl Column {
         Self::from_parts(ty, self.values, self.nulls)
     }
 
-    /// Rows.
+    /// The number of rows.
     pub fn len(&self) -> usize {
         self.nulls.len()
     }
@@ -302,7 +302,7 @@ impl Column {
         self.nulls.get(row)
     }
 
-    /// Value and NULLs by value.
+    /// Splits the column into its type, values and null bitmap.
     pub fn into_parts(self) -> (TypeId, Values, Nulls) {
         (self.ty, self.values, self.nulls)
     }
@@ -312,7 +312,7 @@ impl Column {
         self.value(row).to_datum()
     }
 
-    /// The value of a row, where it lies.
+    /// The value of a row, borrowed from the column.
     #[inline]
     pub fn value(&self, row: usize) -> ValueRef<'_> {
         if self.is_null(row) {
@@ -451,7 +451,7 @@ impl Column {
         self.gather(&rows)
     }
 
-    /// Forgets all rows, keeps the memory.
+    /// Removes all rows and keeps the allocation.
     pub fn clear(&mut self) {
         each!(&mut self.values, values => values.clear());
         self.nulls.clear();
@@ -463,9 +463,9 @@ impl Column {
         self.value(row).compare(other.value(other_row))
     }
 
-    /// Mixes the rows that count into `hashes`, one entry a row of the batch. From 0, a single
-    /// column gives `Datum::hash`; more columns, one after the other, hash as tuples. Equal values
-    /// hash equal, NULL too.
+    /// Mixes each selected row into its entry of `hashes`. Starting from 0, one column gives
+    /// `Datum::hash`, and several columns in turn hash as a tuple. Equal values, including NULLs,
+    /// hash equally.
     pub fn hash_rows(&self, selection: super::Selection<'_>, hashes: &mut [u64]) {
         assert_eq!(hashes.len(), self.len(), "a hash for each row");
         let mut bytes = Vec::with_capacity(32);
@@ -475,7 +475,7 @@ impl Column {
         }
     }
 
-    /// The rows of `selection` where this boolean column is true: what a filter keeps.
+    /// The rows of `selection` in which this boolean column is true, as a filter needs them.
     pub fn true_rows(&self, selection: super::Selection<'_>) -> Vec<u32> {
         let Values::Bool(values) = &self.values else {
             panic!("a condition is boolean, not {}", self.ty)
@@ -487,7 +487,7 @@ impl Column {
             .collect()
     }
 
-    /// Bytes of values whose size varies (texts, numerics, bytes, arrays); of other types none.
+    /// The bytes of variable-length values (text, numeric, bytea, arrays); 0 for other types.
     pub fn heap_bytes(&self) -> usize {
         match &self.values {
             Values::Text(_)
@@ -502,7 +502,7 @@ impl Column {
         }
     }
 
-    /// Bytes of memory that the values take, for accounts.
+    /// The size of the values in bytes, for memory accounting.
     pub fn size_bytes(&self) -> usize {
         let values = match &self.values {
             Values::Bool(values) => values.len(),

@@ -13,15 +13,15 @@ pub use text::TextVector;
 
 use crate::{Datum, TypeId};
 
-/// Rows of a full batch: small enough for the first-level cache, large enough to pay a call.
+/// The rows in a full batch: few enough for the L1 cache, and enough to amortize a call.
 pub const BATCH_ROWS: usize = 1024;
 
-/// Which rows of a batch count.
+/// The active rows of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection<'a> {
-    /// All of so many rows.
+    /// All rows; holds their number.
     All(usize),
-    /// The listed ones of `of` rows, ascending.
+    /// The listed rows out of `of`.
     Rows {
         /// Row numbers, ascending, each below `of`.
         rows: &'a [u32],
@@ -31,14 +31,14 @@ pub enum Selection<'a> {
 }
 
 impl Selection<'_> {
-    /// How many rows the columns have, counted or not.
+    /// The length of the columns, including unselected rows.
     pub fn of(&self) -> usize {
         match *self {
             Self::All(of) | Self::Rows { of, .. } => of,
         }
     }
 
-    /// How many rows count.
+    /// The number of selected rows.
     pub fn len(&self) -> usize {
         match *self {
             Self::All(of) => of,
@@ -46,12 +46,12 @@ impl Selection<'_> {
         }
     }
 
-    /// Whether no row counts.
+    /// Whether no row is selected.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The rows that count, ascending.
+    /// The selected rows, ascending.
     pub fn iter(&self) -> impl Iterator<Item = usize> + '_ {
         let (all, rows) = match *self {
             Self::All(of) => (0..of, &[][..]),
@@ -60,7 +60,7 @@ impl Selection<'_> {
         all.chain(rows.iter().map(|&row| row as usize))
     }
 
-    /// The row at position `at` of those that count.
+    /// The row number of the selected row at position `at`.
     pub fn row(&self, at: usize) -> usize {
         match *self {
             Self::All(of) => {
@@ -94,7 +94,7 @@ impl Batch {
         Self::with_room(types, BATCH_ROWS)
     }
 
-    /// An empty batch of these types, for so many rows.
+    /// An empty batch of these types, with capacity for `rows` rows.
     pub fn with_room(types: &[TypeId], rows: usize) -> Self {
         Self::new(types.iter().map(|&ty| Column::with_capacity(ty, rows)).collect(), 0)
     }
@@ -115,22 +115,22 @@ impl Batch {
         self.columns
     }
 
-    /// How many rows the columns have, counted or not.
+    /// The length of the columns, including unselected rows.
     pub fn rows(&self) -> usize {
         self.rows
     }
 
-    /// How many rows count.
+    /// The number of selected rows.
     pub fn len(&self) -> usize {
         self.selection().len()
     }
 
-    /// Whether no row counts.
+    /// Whether no row is selected.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Which rows count.
+    /// The selected rows.
     pub fn selection(&self) -> Selection<'_> {
         match &self.selection {
             None => Selection::All(self.rows),
@@ -138,14 +138,14 @@ impl Batch {
         }
     }
 
-    /// Lets only `rows` count: ascending, and each counted before.
+    /// Narrows the selection to `rows`, which must be ascending and already selected.
     pub fn select(&mut self, rows: Vec<u32>) {
         assert!(rows.last().is_none_or(|&row| (row as usize) < self.rows), "row out of range");
         debug_assert!(rows.is_sorted_by(|a, b| a < b), "a selection ascends");
         self.selection = (rows.len() < self.rows).then_some(rows);
     }
 
-    /// Appends one row; every row must count.
+    /// Appends one row. The batch must have no selection.
     pub fn push_row(&mut self, row: &[Datum]) {
         assert!(self.selection.is_none(), "rows are pushed before any are deselected");
         assert_eq!(row.len(), self.columns.len(), "a row has a value for each column");
@@ -155,17 +155,17 @@ impl Batch {
         self.rows += 1;
     }
 
-    /// One row as values; `row` counts from the first row of the columns.
+    /// One row as values. `row` indexes the columns, not the selection.
     pub fn row(&self, row: usize) -> Vec<Datum> {
         self.columns.iter().map(|column| column.datum(row)).collect()
     }
 
-    /// The rows that count, as values.
+    /// The selected rows, as values.
     pub fn to_rows(&self) -> Vec<Vec<Datum>> {
         self.selection().iter().map(|row| self.row(row)).collect()
     }
 
-    /// The same rows without the ones that do not count.
+    /// Drops the unselected rows.
     #[must_use]
     pub fn compact(self) -> Self {
         match self.selection {
@@ -178,7 +178,7 @@ impl Batch {
         }
     }
 
-    /// Bytes of memory that the values take, for accounts.
+    /// The size of the values in bytes, for memory accounting.
     pub fn size_bytes(&self) -> usize {
         self.columns.iter().map(Column::size_bytes).sum::<usize>()
             + self.selection.as_ref().map_or(0, |rows| rows.len() * size_of::<u32>())

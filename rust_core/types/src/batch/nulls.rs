@@ -1,4 +1,4 @@
-//! Which rows of a column are NULL: one bit a row, and no memory while none is.
+//! A null bitmap: one bit per row, with no allocation until the first NULL.
 
 /// A growing list of bits, 1 for NULL. The words stay empty until the first NULL.
 #[derive(Clone, Debug, Default)]
@@ -22,7 +22,7 @@ impl Nulls {
         nulls
     }
 
-    /// NULL where either is: what a strict operator returns. Both have the same length.
+    /// NULL wherever either input is, as for a strict operator. Both must have the same length.
     #[must_use]
     pub fn union(&self, other: &Self) -> Self {
         assert_eq!(self.len, other.len, "columns of one batch are equally long");
@@ -36,7 +36,7 @@ impl Nulls {
         out
     }
 
-    /// Rows.
+    /// The number of rows.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -51,7 +51,7 @@ impl Nulls {
         self.words.iter().any(|&word| word != 0)
     }
 
-    /// Rows that are NULL.
+    /// The number of NULL rows.
     pub fn count(&self) -> usize {
         self.words.iter().map(|word| word.count_ones() as usize).sum()
     }
@@ -90,7 +90,7 @@ impl Nulls {
         }
     }
 
-    /// Appends the rows of another.
+    /// Appends the rows of `other`.
     pub fn append(&mut self, other: &Self) {
         let start = self.len;
         self.push_valid(other.len);
@@ -98,7 +98,7 @@ impl Nulls {
         rows.filter(|row| other.get(*row)).for_each(|row| self.set(start + row));
     }
 
-    /// Forgets all rows, keeps the memory.
+    /// Removes all rows and keeps the allocation.
     pub fn clear(&mut self) {
         self.words.clear();
         self.len = 0;

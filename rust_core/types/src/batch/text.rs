@@ -1,6 +1,6 @@
 //! Many texts in one allocation: offsets and bytes.
 
-/// Texts one behind the other. Text `i` is `bytes[ends[i - 1]..ends[i]]`.
+/// Concatenated texts. Text `i` is `bytes[ends[i - 1]..ends[i]]`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TextVector {
     bytes: String,
@@ -19,12 +19,12 @@ impl TextVector {
         ends.iter().all(|end| bytes.is_char_boundary(*end as usize)).then_some(Self { bytes, ends })
     }
 
-    /// How many texts.
+    /// The number of texts.
     pub fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no texts.
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
@@ -42,7 +42,7 @@ impl TextVector {
         self.push_with(|bytes| bytes.push_str(text));
     }
 
-    /// Appends the text that `write` appends to the bytes; it may do nothing else to them.
+    /// Appends the text that `write` adds to the buffer. `write` must only append.
     #[inline]
     pub fn push_with<R>(&mut self, write: impl FnOnce(&mut String) -> R) -> R {
         let before = self.bytes.len();
@@ -53,7 +53,7 @@ impl TextVector {
         result
     }
 
-    /// Appends the texts of another.
+    /// Appends the texts of `other`.
     pub fn append(&mut self, other: &Self) {
         let start = self.bytes.len();
         self.bytes.push_str(&other.bytes);
@@ -66,7 +66,7 @@ impl TextVector {
         (0..self.len()).map(|row| self.get(row))
     }
 
-    /// Forgets all texts, keeps the memory.
+    /// Removes all texts and keeps the allocation.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.ends.clear();

@@ -1,4 +1,4 @@
-//! `pg_cast`, as far as our types go.
+//! The rows of `pg_cast` for the supported types.
 
 use super::CastContext::{Assignment, Explicit, Implicit};
 use super::CastHow::{Binary, Function};

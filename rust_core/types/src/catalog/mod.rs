@@ -4,7 +4,7 @@
 //! `pg_operator`, `pg_cast` and `pg_proc`; a bound expression then holds a procedure's OID. The
 //! binder reports 0A000 for PostgreSQL entries that these tables lack.
 
-/// Lists that are sorted by OID as one that is, made by the compiler.
+/// Merges lists that are sorted by OID into one sorted list, at compile time.
 macro_rules! merged {
     ($row:ty, [$($part:expr),+ $(,)?]) => {{
         const PARTS: &[&[$row]] = &[$($part),+];
@@ -49,7 +49,7 @@ pub use polymorphic::{Meaning, is_polymorphic};
 pub use procedures::{PROCEDURES, asks_catalog};
 pub use sets::{SET_PROCEDURES, SetProcedure, set_procedure, set_procedures_named};
 
-/// What a procedure's result depends on beside its arguments.
+/// A procedure's volatility: what its result depends on besides its arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Volatility {
     /// Nothing: a call with constant arguments may be folded.
@@ -67,7 +67,7 @@ pub struct Procedure {
     pub oid: u32,
     /// `proname`
     pub name: &'static str,
-    /// `proargtypes`; of a variadic procedure the last stands for one or more of its kind.
+    /// `proargtypes`. The last type of a variadic procedure may repeat one or more times.
     pub args: &'static [TypeId],
     /// `provariadic`
     pub variadic: Option<TypeId>,
@@ -77,22 +77,22 @@ pub struct Procedure {
     pub strict: bool,
     /// `provolatile`
     pub volatility: Volatility,
-    /// What it does.
+    /// The implementation.
     pub kernel: Kernel,
 }
 
 impl Procedure {
-    /// One row.
+    /// Evaluates the procedure for one row.
     pub fn call(&self, arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
         self.call_as(self.ret, arguments, cx)
     }
 
-    /// One row, where `ret` is polymorphic and stands for `returns`.
+    /// Like `call`, with a polymorphic result type resolved to `returns`.
     pub fn call_as(&self, returns: TypeId, arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
         self.kernel.call((self.strict, returns), arguments, cx)
     }
 
-    /// The rows of `selection`; the column has type `ret` and the length of the batch.
+    /// Evaluates the selected rows. The result has type `ret` and the length of the batch.
     pub fn evaluate(
         &self,
         arguments: &[Argument<'_>],
@@ -102,7 +102,7 @@ impl Procedure {
         self.evaluate_as(self.ret, arguments, selection, cx)
     }
 
-    /// The same where `ret` is polymorphic and stands for `returns`.
+    /// Like `evaluate`, with a polymorphic result type resolved to `returns`.
     pub fn evaluate_as(
         &self,
         returns: TypeId,
@@ -135,7 +135,7 @@ pub struct Operator {
     pub negator: u32,
 }
 
-/// Where a cast applies without being asked for.
+/// The contexts in which a cast applies automatically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CastContext {
     /// Anywhere.
@@ -151,8 +151,8 @@ pub enum CastContext {
 pub enum CastHow {
     /// The value stays as it is.
     Binary,
-    /// By this procedure, given the value (and, for a cast of a type to itself, the modifier and
-    /// whether it was asked for).
+    /// Calls this procedure with the value. A cast from a type to itself also passes the type
+    /// modifier and whether the cast is explicit.
     Function(u32),
 }
 
@@ -175,10 +175,10 @@ pub fn procedure(oid: u32) -> Option<&'static Procedure> {
     PROCEDURES.binary_search_by_key(&oid, |procedure| procedure.oid).ok().map(|at| &PROCEDURES[at])
 }
 
-/// Procedures from this OID on are those that PostgreSQL does without: it keeps these numbers for
-/// development and never gives them away.
+/// The first OID of procedures that PostgreSQL lacks. PostgreSQL reserves this range for
+/// development and never assigns it.
 pub const FIRST_OF_OURS: u32 = 9000;
-/// The function that makes `json` of the names and values of a row.
+/// The function that builds `json` from a row's field names and values.
 pub const ROW_TO_JSON: u32 = 9100;
 /// `doc['key'][0]`: the `jsonb`, then the subscripts.
 pub const JSONB_SUBSCRIPT: u32 = 9700;
@@ -186,11 +186,12 @@ pub const JSONB_SUBSCRIPT: u32 = 9700;
 pub const ASSIGN_JSONB: u32 = 9701;
 /// `SET a[i] = value`: the array, the value, then the subscripts.
 pub const ASSIGN_ELEMENT: u32 = 9702;
-/// `SET a[i:j] = values`: the array, the values, a bit for each end that is given, then all ends.
+/// `SET a[i:j] = values`: the array, the values, a bitmask of the bounds that are given, then all
+/// bounds.
 pub const ASSIGN_SLICE: u32 = 9703;
 /// `pg_export_snapshot()`
 pub const EXPORT_SNAPSHOT: u32 = 3809;
-/// `phantom.import_snapshot(text)`, by which SET TRANSACTION SNAPSHOT runs.
+/// `phantom.import_snapshot(text)`, which implements SET TRANSACTION SNAPSHOT.
 pub const IMPORT_SNAPSHOT: u32 = 9704;
 
 /// Whether a type, procedure or operator belongs to an extension that PostgreSQL installs in the schema `public`.
@@ -198,8 +199,8 @@ pub fn is_of_extension(oid: u32) -> bool {
     (9400..9600).contains(&oid)
 }
 
-/// What a procedure is under a collation that knows the letters of ASCII alone; `None` if it does
-/// not depend on letters. PostgreSQL tells one procedure its collation; these are two.
+/// The variant of a procedure for collations that fold only ASCII letters; `None` if case folding
+/// does not affect it. PostgreSQL instead passes the collation to a single procedure.
 pub fn of_ascii(oid: u32) -> Option<u32> {
     match oid {
         870 => Some(9001),
@@ -225,13 +226,13 @@ pub fn operators_named(name: &str) -> impl Iterator<Item = &'static Operator> {
     OPERATORS.iter().filter(move |operator| operator.name == name)
 }
 
-/// The cast from one type to another, or of a type to itself by its modifier.
+/// The cast from `source` to `target`. If they are equal, the cast that applies a type modifier.
 pub fn cast(source: TypeId, target: TypeId) -> Option<&'static CastRow> {
     CASTS.iter().find(|cast| (cast.source, cast.target) == (source, target))
 }
 
-/// In which context a value of `source` becomes one of `target` by being printed and read again,
-/// where `cast` finds nothing: `format::write_text`, then `format::read_text`.
+/// The context in which an I/O conversion (`format::write_text`, then `format::read_text`) casts
+/// `source` to `target`. Applies if `cast` finds nothing.
 pub fn in_out_cast(source: TypeId, target: TypeId) -> Option<CastContext> {
     use crate::Category::{Pseudo, String};
     match (source.category(), target.category()) {

@@ -1,12 +1,13 @@
-//! Procedures whose types depend on each other: `array_append(anycompatiblearray, anycompatible)`.
+//! Polymorphic procedures, such as `array_append(anycompatiblearray, anycompatible)`.
 //!
 //! The binder has already coerced the arguments. This module derives and validates their types
-//! again, because a plan is untrusted input. `anyelement` and its like are one type in all places,
-//! that of the elements of `anyarray`. `anycompatible` and its array are another such family.
+//! again, because a plan is untrusted input. `anyelement`, `anynonarray` and `anyenum` all resolve
+//! to the element type of `anyarray`. `anycompatible` and `anycompatiblearray` form a second
+//! family.
 
 use crate::TypeId;
 
-/// Which of the two families a type belongs to, and whether it is the array of it.
+/// The polymorphic family of `ty`, and whether `ty` is that family's array type.
 fn family(ty: TypeId) -> Option<(usize, bool)> {
     match ty {
         TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYENUM => Some((0, false)),
@@ -17,18 +18,18 @@ fn family(ty: TypeId) -> Option<(usize, bool)> {
     }
 }
 
-/// Whether a type is told by those of other arguments.
+/// Whether `ty` is resolved from the actual argument types.
 pub fn is_polymorphic(ty: TypeId) -> bool {
     family(ty).is_some()
 }
 
-/// What the polymorphic types of a call stand for: the element of each family.
+/// The resolved polymorphic types of a call: the element type of each family.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Meaning([Option<TypeId>; 2]);
 
 impl Meaning {
-    /// Of arguments of these types where a procedure wants those; `None` where they do not fit each
-    /// other. Arguments whose type is unknown say nothing.
+    /// Resolves the declared types `wanted` against the actual types `given`; `None` if they
+    /// conflict. Arguments of unknown type are ignored.
     pub fn of(wanted: &[TypeId], given: &[TypeId]) -> Option<Self> {
         let mut meaning = Self::default();
         for (wanted, given) in wanted.iter().zip(given) {
@@ -48,13 +49,13 @@ impl Meaning {
         (is_enum || !wanted.contains(&TypeId::ANYENUM)).then_some(meaning)
     }
 
-    /// The same, with another element for `anycompatible`.
+    /// Overrides the type that `anycompatible` resolves to.
     #[must_use]
     pub fn compatible(self, element: TypeId) -> Self {
         Self([self.0[0], Some(element)])
     }
 
-    /// What a type stands for; one that is not polymorphic stands for itself.
+    /// The concrete type for `ty`. A type that is not polymorphic is returned unchanged.
     pub fn type_of(self, ty: TypeId) -> Option<TypeId> {
         let Some((family, is_array)) = family(ty) else { return Some(ty) };
         let element = self.0[family]?;

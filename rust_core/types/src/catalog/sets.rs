@@ -1,4 +1,4 @@
-//! Functions that return rows.
+//! Set-returning functions.
 
 use super::Volatility;
 use crate::TypeId as T;
@@ -17,19 +17,19 @@ pub struct SetProcedure {
     pub name: &'static str,
     /// `proargtypes`
     pub args: &'static [T],
-    /// The columns of its rows. One without a name has that of the function. Where there are none, its
-    /// caller defines them, by two more arguments for each: name and modifier.
+    /// The result columns. An unnamed column takes the function's name. If the list is empty, the
+    /// caller defines the columns with two extra arguments each: name and type modifier.
     pub columns: &'static [(&'static str, T)],
-    /// `proisstrict`: there are no rows where an argument is NULL.
+    /// `proisstrict`: a NULL argument yields no rows.
     pub strict: bool,
     /// `provolatile`
     pub volatility: Volatility,
-    /// Makes its rows.
+    /// Produces the rows.
     pub rows: RowsFn,
 }
 
 impl SetProcedure {
-    /// The schema that it is in.
+    /// The function's schema.
     pub fn schema(&self) -> &'static str {
         if self.name.starts_with("_pg_") { "information_schema" } else { "pg_catalog" }
     }
@@ -45,7 +45,7 @@ const fn set(
     SetProcedure { oid, name, args, columns, strict: true, volatility: Volatility::Immutable, rows }
 }
 
-/// One whose caller defines its columns.
+/// A function whose result columns come from the caller's column definition list.
 const fn defined(oid: u32, name: &'static str, args: &'static [T], rows: RowsFn) -> SetProcedure {
     SetProcedure {
         strict: false,
@@ -56,7 +56,7 @@ const fn defined(oid: u32, name: &'static str, args: &'static [T], rows: RowsFn)
 
 const KEYS: &[(&str, T)] = &[("", T::TEXT)];
 
-/// All of them, by OID.
+/// All set-returning functions, by OID.
 #[rustfmt::skip] // A line a row.
 pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(938, "generate_series", &[T::TIMESTAMP, T::TIMESTAMP, T::INTERVAL], &[("", T::TIMESTAMP)], sets::GENERATE_SERIES_TIMESTAMP),
@@ -101,7 +101,7 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(3958, "json_each", &[T::JSON], &[("key", T::TEXT), ("value", T::JSON)], json::JSON_EACH),
     set(3959, "json_each_text", &[T::JSON], &[("key", T::TEXT), ("value", T::TEXT)], json::JSON_EACH),
     set(3969, "json_array_elements_text", &[T::JSON], &[("value", T::TEXT)], json::JSON_ARRAY_ELEMENTS_TEXT),
-    // NULL between the parts is nothing between them.
+    // Not strict, because a NULL delimiter is meaningful.
     SetProcedure {
         strict: false,
         ..set(6160, "string_to_table", &[T::TEXT, T::TEXT], KEYS, |types, of, cx| sets::elements(TEXT_TO_ARRAY, types, of, cx))
@@ -113,13 +113,13 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(13_208, "_pg_expandarray", &[T::ANYARRAY], &[("x", T::ANYELEMENT), ("n", T::INT4)], sets::EXPAND_ARRAY),
 ];
 
-/// The function that returns rows and has this OID.
+/// The set-returning function with this OID.
 pub fn set_procedure(oid: u32) -> Option<&'static SetProcedure> {
     let at = SET_PROCEDURES.binary_search_by_key(&oid, |row| row.oid).ok()?;
     SET_PROCEDURES.get(at)
 }
 
-/// The functions of this name that return rows.
+/// The set-returning functions with this name.
 pub fn set_procedures_named(name: &str) -> impl Iterator<Item = &'static SetProcedure> {
     SET_PROCEDURES.iter().filter(move |row| row.name == name)
 }

@@ -44,13 +44,13 @@ pub(super) fn write(array: &Array, out: &mut Vec<u8>) {
     let start = out.len();
     for row in 0..array.len() {
         write_variable(elements.value(row), out);
-        // Rows end far below 4 GiB, which is checked when all of one is written.
+        // Rows are far smaller than 4 GiB; the size is checked once the whole row is written.
         let end = (out.len() - start) as u32;
         out[ends + row * 4..ends + row * 4 + 4].copy_from_slice(&end.to_le_bytes());
     }
 }
 
-/// Reads an array of type `ty`; `None` for bytes that are none.
+/// Reads an array of type `ty`; `None` if the bytes are malformed.
 pub(super) fn read(ty: TypeId, bytes: &[u8]) -> Option<Array> {
     let mut reader = Reader::new(bytes);
     let shape = reader.u8().ok()?;

@@ -29,7 +29,7 @@
 //!                         digits; in 02 each byte of these is turned over
 //! ```
 //!
-//! The format has no byte of its own in each key: a table's descriptor names `FORMAT`.
+//! Keys carry no version byte: a table's descriptor records `FORMAT`.
 
 use phantom_base::{Error, Result, sqlstate};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -38,10 +38,10 @@ use crate::datum::unpadded;
 use crate::json::{Json, View};
 use crate::{Array, Datum, Numeric, TypeId, ValueRef};
 
-/// The number of this format, for descriptors.
+/// The version of this format, for descriptors.
 pub const FORMAT: u8 = 1;
 
-/// Bytes of the longest key.
+/// The maximum length of a key, in bytes.
 pub const KEY_BYTES_MAX: usize = 8 * 1024;
 
 const NULL: u8 = 0xFF;
@@ -65,7 +65,7 @@ const NUMERIC_NAN: u8 = 0x06;
 const INTEGER_POSITIVE: u8 = 0x80;
 const INTEGER_NEGATIVE: u8 = 0x7F;
 
-/// Appends the columns of a key. 54000 when all of `out` becomes longer than 8 KiB.
+/// Appends the columns of a key. Fails with 54000 when all of `out` becomes longer than 8 KiB.
 pub fn encode<'a>(columns: impl IntoIterator<Item = &'a Datum>, out: &mut Vec<u8>) -> Result<()> {
     for datum in columns {
         encode_column(datum, out);
@@ -80,8 +80,8 @@ pub fn encode<'a>(columns: impl IntoIterator<Item = &'a Datum>, out: &mut Vec<u8
     Ok(())
 }
 
-/// The key that rows with these values have; `None` where no row has them: a key is never longer
-/// than it may be.
+/// The key to look these values up by; `None` if it exceeds the key size limit, so no row can
+/// match.
 pub fn lookup<'a>(columns: impl IntoIterator<Item = &'a Datum>) -> Option<Vec<u8>> {
     let mut key = Vec::new();
     for datum in columns {
@@ -191,7 +191,7 @@ fn numeric_len(key: &[u8]) -> Option<usize> {
         NUMERIC_NEGATIVE => !TEXT_END,
         _ => return Some(1),
     };
-    // An inverted integer header tells the same length.
+    // An inverted integer header encodes the same length.
     let digits = 1 + integer_len(key.get(1..)?)?;
     Some(digits + len_through(end, key.get(digits..)?)?)
 }
@@ -229,7 +229,7 @@ fn json_len(key: &[u8]) -> Option<usize> {
     Some(1 + len)
 }
 
-/// A hash of the value's key and of a hash before it; `bytes` is empty and is scratch.
+/// Hashes the value's key with the previous hash as `seed`. `bytes` is an empty scratch buffer.
 pub(crate) fn mix<'a>(value: impl Into<ValueRef<'a>>, seed: u64, bytes: &mut Vec<u8>) -> u64 {
     encode_column(value, bytes);
     xxh3_64_with_seed(bytes, seed)
@@ -286,7 +286,7 @@ fn encode_array(array: &Array, out: &mut Vec<u8>) {
     array.dimensions().iter().for_each(|one| encode_integer(one.lower.into(), out));
 }
 
-/// What sorts as `Json::compare` does: kinds have their rank, and containers their length before them.
+/// Encodes `jsonb` to sort as `Json::compare` does: by kind, and containers by length first.
 fn encode_json(json: Json<'_>, out: &mut Vec<u8>) {
     match json.view() {
         View::Array(items) if items.len() == 0 => out.push(1),
@@ -316,7 +316,7 @@ fn encode_json(json: Json<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// Floats of both widths have one key where they are equal.
+/// Equal `real` and `double precision` values have the same key.
 fn encode_float(value: f64, out: &mut Vec<u8>) {
     out.push(FLOAT);
     out.extend_from_slice(&ordered_float_bits(value).to_be_bytes());

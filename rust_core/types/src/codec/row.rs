@@ -20,33 +20,34 @@ use phantom_base::{Error, Result, sqlstate};
 use super::value::{fixed_width, read_fixed, read_variable, write_fixed, write_variable};
 use crate::{Batch, Column, Datum, Nulls, Numeric, TextVector, TypeId, Values};
 
-/// The number of this format, in each row.
+/// The version of this format, stored in each row.
 pub const FORMAT: u8 = 1;
-/// Bytes of the longest row.
+/// The maximum length of a row, in bytes.
 pub const ROW_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Columns of the widest table, as PostgreSQL's.
+/// The maximum number of columns in a table, as in PostgreSQL.
 pub const COLUMNS_MAX: usize = 1600;
 
 const WIDE: u8 = 0x80;
 const HEAD_BYTES: usize = 3;
 
-/// Where a column lies.
+/// A column's location in a row.
 #[derive(Clone, Copy, Debug)]
 enum Place {
-    /// Bytes after the first fixed column, and how many.
+    /// A fixed-width column: its offset in the fixed part, and its width.
     Fixed(usize, usize),
-    /// Which of the variable columns.
+    /// A variable-length column: its index among those columns.
     Variable(usize),
 }
 
-/// The columns of a table, and where they lie in its rows.
+/// The columns of a table and their locations in its rows.
 #[derive(Clone, Debug)]
 pub struct RowLayout {
     types: Vec<TypeId>,
     places: Vec<Place>,
-    /// By number of columns: bytes of the fixed ones, count of the variable ones.
+    /// Indexed by column count: the total width of the fixed columns and the number of variable
+    /// ones.
     sums: Vec<(usize, usize)>,
-    /// What each column reads as in rows that lack it.
+    /// The value of each column in rows that were written without it.
     defaults: Vec<Datum>,
 }
 
@@ -71,14 +72,14 @@ impl RowLayout {
         Self { types: types.to_vec(), places, sums, defaults }
     }
 
-    /// The same, with a value for each column that rows without it read as.
+    /// Sets the value of each column in rows that were written without it.
     #[must_use]
     pub fn with_defaults(self, defaults: Vec<Datum>) -> Self {
         assert_eq!(defaults.len(), self.types.len(), "a value for each column");
         Self { defaults, ..self }
     }
 
-    /// What each column reads as in rows that lack it: NULL, unless something else was said.
+    /// The value of each column in rows that were written without it; NULL by default.
     pub fn defaults(&self) -> &[Datum] {
         &self.defaults
     }
@@ -88,7 +89,7 @@ impl RowLayout {
         &self.types
     }
 
-    /// Appends a row, one value a column. 54000 when it is longer than 16 MiB.
+    /// Appends a row, one value a column. Fails with 54000 when it is longer than 16 MiB.
     pub fn encode(&self, values: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         assert_eq!(values.len(), self.types.len(), "a value for each column");
         let start = out.len();
@@ -132,7 +133,7 @@ impl RowLayout {
         Ok(())
     }
 
-    /// Opens a row. XX001 when its head is none.
+    /// Opens a row for reading. Fails with XX001 if its header is malformed.
     pub fn open<'a>(&'a self, bytes: &'a [u8]) -> Result<Row<'a>> {
         Ok(Row { layout: self, bytes, shape: self.shape_of(bytes)? })
     }
@@ -145,8 +146,8 @@ impl RowLayout {
         if format & !WIDE != FORMAT {
             return Err(corrupt(&format!("has format {format}")));
         }
-        // More columns than the reader knows: it reads the first, whose places are the same only
-        // if it knows the types of all.
+        // A row with more columns than the layout is unreadable: the offsets of even its first
+        // columns depend on the types of all of them.
         let Some(&(fixed_bytes, variable)) = self.sums.get(columns) else {
             return Err(corrupt(&format!("has {columns} columns, not {}", self.types.len())));
         };
@@ -171,7 +172,7 @@ impl RowLayout {
         Ok(Batch::new(columns, rows.len()))
     }
 
-    /// Splits rows where their shape changes; mostly it does nowhere.
+    /// Splits rows into runs of equal shape. Usually there is a single run.
     fn alike<'r, 'a>(&self, rows: &'r [&'a [u8]]) -> Result<Vec<Alike<'r, 'a>>> {
         let mut found = Vec::new();
         let mut left = rows;
@@ -187,7 +188,7 @@ impl RowLayout {
         Ok(found)
     }
 
-    /// One column of many rows; the type is looked at once.
+    /// Decodes one column of many rows, dispatching on the type once.
     fn decode_column(
         &self,
         rows: &[Alike<'_, '_>],
@@ -261,7 +262,7 @@ impl RowLayout {
     }
 }
 
-/// Where the parts of a row begin: the same in all rows with the same head.
+/// The offsets of a row's parts, which are equal in all rows with the same header.
 #[derive(Clone, Copy, Debug)]
 struct Shape {
     columns: usize,
@@ -271,13 +272,13 @@ struct Shape {
     data: usize,
 }
 
-/// Neighbours of one shape.
+/// A run of consecutive rows with the same shape.
 struct Alike<'r, 'a> {
     shape: Shape,
     rows: &'r [&'a [u8]],
 }
 
-/// A row that was opened: its columns are read where they lie.
+/// An opened row, whose columns are read in place.
 #[derive(Clone, Copy, Debug)]
 pub struct Row<'a> {
     layout: &'a RowLayout,
@@ -291,7 +292,8 @@ impl<'a> Row<'a> {
         self.shape.columns
     }
 
-    /// The value of a column; `None` if the row is older than it. XX001.
+    /// The value of a column; `None` if the row predates the column. Fails with XX001 if it is
+    /// corrupt.
     pub fn column(&self, column: usize) -> Result<Option<Datum>> {
         if column >= self.shape.columns {
             return Ok(None);
@@ -302,7 +304,8 @@ impl<'a> Row<'a> {
         self.present(column).map(Some)
     }
 
-    /// All values, those that the row lacks from `defaults` (one a column of the table). XX001.
+    /// All values of the row. Missing columns come from `defaults`, which has one value per table
+    /// column. Fails with XX001 if the row is corrupt.
     pub fn values(&self, defaults: &[Datum]) -> Result<Vec<Datum>> {
         (0..self.layout.types.len())
             .map(|at| Ok(self.column(at)?.unwrap_or_else(|| defaults[at].clone())))
@@ -356,7 +359,7 @@ fn is_null(row: &[u8], column: usize) -> bool {
     row[HEAD_BYTES + column / 8] >> (column % 8) & 1 == 1
 }
 
-/// Which rows have NULL in a column that all of them have.
+/// The null bitmap of a column that all rows have.
 fn nulls_of(rows: &[Alike<'_, '_>], column: usize, count: usize) -> Nulls {
     let mut nulls = Nulls::none(count);
     if !rows.iter().any(|alike| alike.rows.iter().any(|row| is_null(row, column))) {
@@ -370,7 +373,7 @@ fn nulls_of(rows: &[Alike<'_, '_>], column: usize, count: usize) -> Nulls {
     nulls
 }
 
-/// The numbers of a column that all rows have; `None` for types that are none.
+/// The values of a column that all rows have, if its type is stored as a plain number.
 fn numbers_of(ty: TypeId, rows: &[Alike<'_, '_>], offset: usize) -> Option<Values> {
     Some(match ty {
         TypeId::BOOL => Values::Bool(fixed(rows, offset, |[byte]| byte != 0)),
@@ -388,7 +391,7 @@ fn numbers_of(ty: TypeId, rows: &[Alike<'_, '_>], offset: usize) -> Option<Value
     })
 }
 
-/// What stands at a place of each row.
+/// Reads the fixed-width field at `offset` from each row.
 fn fixed<T, const N: usize>(
     rows: &[Alike<'_, '_>],
     offset: usize,

@@ -14,7 +14,7 @@ use super::array;
 use crate::{Datum, Interval, Numeric, TypeId, ValueRef};
 use crate::{json, vector};
 
-/// How many bytes each value of a type takes, where that is the same.
+/// The width of a type's values in bytes; `None` if it varies.
 pub(super) fn fixed_width(ty: TypeId) -> Option<usize> {
     match ty {
         TypeId::BOOL | TypeId::CHAR => Some(1),
@@ -118,7 +118,7 @@ pub(super) fn write_variable(value: ValueRef<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// A value whose length varies; `None` for bytes that are none.
+/// Reads a variable-length value; `None` if the bytes are malformed.
 pub(super) fn read_variable(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
     let text = || std::str::from_utf8(bytes).ok();
     match ty {

@@ -5,7 +5,7 @@
 
 use super::parse::Abbreviation::{self, Fixed, InZone};
 
-/// By abbreviation: seconds east of Greenwich, or the zone that knows.
+/// Sorted by abbreviation: seconds east of Greenwich, or the zone in which to look the offset up.
 #[rustfmt::skip] // A line a row.
 pub(super) static ABBREVIATIONS: &[(&str, Abbreviation)] = &[
     ("acdt", Fixed(37800)),

@@ -19,7 +19,7 @@ const DATE_END_JULIAN_DAY: i64 = 2_147_483_494;
 const INSTANT_END: i64 = 9_223_371_331_200_000_000;
 const INSTANT_MIN: i64 = -211_813_488_000_000_000;
 
-/// A reading of calendar and clock. The year is astronomical: 0 is 1 BC.
+/// A broken-down date and time. The year is astronomical: 0 is 1 BC.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Civil {
     pub year: i32,
@@ -48,7 +48,7 @@ impl Civil {
         Self { year: year as i32, month: month as i32, day: day as i32, ..Self::default() }
     }
 
-    /// A reading in microseconds since 2000-01-01 of the same clock.
+    /// Breaks down a local time given in microseconds since 2000-01-01.
     pub fn of_micros(micros: i64) -> Self {
         let time = micros.rem_euclid(MICROS_PER_DAY);
         let seconds = (time / MICROS_PER_SECOND) as i32;
@@ -122,13 +122,13 @@ pub(crate) fn instant_in_range(micros: i64) -> bool {
     (INSTANT_MIN..INSTANT_END).contains(&micros)
 }
 
-/// Whether PostgreSQL's calendar has the month at all.
+/// Whether the month is within PostgreSQL's Julian date range.
 pub(super) fn julian_in_range(year: i32, month: i32) -> bool {
     (year > -4713 || year == -4713 && month >= 11)
         && (year < 5_874_898 || year == 5_874_898 && month < 6)
 }
 
-/// The instant of a reading whose clock is `offset_seconds` ahead of UTC; `None` out of range.
+/// The instant of a local time that is `offset_seconds` ahead of UTC; `None` if out of range.
 pub(crate) fn instant_of_civil(civil: &Civil, offset_seconds: i32) -> Option<i64> {
     if !julian_in_range(civil.year, civil.month) {
         return None;
@@ -141,13 +141,13 @@ pub(crate) fn instant_of_civil(civil: &Civil, offset_seconds: i32) -> Option<i64
     instant_in_range(micros).then_some(micros)
 }
 
-/// The instant of a reading in a zone; `None` out of range.
+/// The instant of a local time in `zone`; `None` if out of range.
 pub(crate) fn instant_of_local(civil: &Civil, zone: &TimeZone) -> Option<i64> {
     let local = civil.days().checked_mul(MICROS_PER_DAY)?.checked_add(civil.time_micros())?;
     instant_of_civil(civil, zone.offset_of_local(local))
 }
 
-/// What calendar and clock of a zone show at an instant, and what they are ahead of UTC.
+/// The local time and UTC offset of an instant in `zone`.
 pub(crate) fn civil_of_instant(
     micros: i64,
     zone: &TimeZone,

@@ -12,10 +12,10 @@ use super::parse::{Fault, Place, Today};
 use super::tokens::{Keyword, Shape, cut, keyword};
 use crate::{DateOrder, TimeZone};
 
-/// Hours that an offset may be from UTC.
+/// The largest UTC offset, in hours.
 pub(super) const OFFSET_HOURS_MAX: i32 = 15;
 
-/// What a text said.
+/// The result of parsing a date or timestamp.
 #[derive(Debug)]
 pub(super) struct Decoded {
     pub civil: Civil,
@@ -23,7 +23,7 @@ pub(super) struct Decoded {
     pub special: Option<Special>,
 }
 
-/// A word that is a whole date; what stands beside it is read and says nothing.
+/// A keyword that replaces the whole date. Other fields are parsed but ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Special {
     Infinity,
@@ -50,7 +50,7 @@ mod known {
     pub const ERA: u32 = 512;
 }
 
-/// What the next field must be.
+/// The kind of field that must come next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Expected {
     Anything,
@@ -71,16 +71,16 @@ struct Decoder<'a> {
     year_has_two_digits: bool,
     julian: bool,
     before_christ: bool,
-    /// Of a clock of twelve hours: whether it is after noon.
+    /// True for PM, false for AM, and `None` if neither was given.
     afternoon: Option<bool>,
 }
 
-/// Reads a date, with time and zone or without. An unknown zone is returned with its name.
+/// Parses a date with an optional time and zone. The error for an unknown zone carries its name.
 pub(super) fn decode(text: &str, today: Today<'_>) -> Result<Decoded, (Fault, String)> {
     decode_iso(text.as_bytes()).map_or_else(|| decode_fields(text, today), Ok)
 }
 
-/// The general way, for any text.
+/// The general path, which accepts every format.
 pub(super) fn decode_fields(text: &str, today: Today<'_>) -> Result<Decoded, (Fault, String)> {
     let nameless = |fault| (fault, String::new());
     let fields = cut(text).ok_or_else(|| nameless(Fault::Format))?;
@@ -95,7 +95,7 @@ pub(super) fn decode_fields(text: &str, today: Today<'_>) -> Result<Decoded, (Fa
     decoder.finish().map_err(nameless)
 }
 
-/// Reads a time of day, with a zone, which says nothing, or without; a date may stand before it.
+/// Parses a time of day. An optional leading date and an optional zone do not affect the result.
 pub(super) fn decode_time(text: &str, today: Today<'_>) -> Result<Civil, (Fault, String)> {
     let nameless = |fault| (fault, String::new());
     let fields = cut(text).ok_or_else(|| nameless(Fault::Format))?;
@@ -142,7 +142,7 @@ impl<'a> Decoder<'a> {
         self.known & fields == fields
     }
 
-    /// Takes one field in; which it made known.
+    /// Decodes one field, and returns the bits of the components that it set.
     fn field(&mut self, shape: Shape, field: &str) -> Step<u32> {
         match shape {
             Shape::Date => self.date_field(field),
@@ -170,7 +170,7 @@ impl<'a> Decoder<'a> {
         if self.expected == Expected::Anything && !self.has(known::MONTH | known::DAY) {
             return self.date(field);
         }
-        // There is a date.
+        // The date is already set, so this field is a zone or a time.
         self.zone_field(field, self.known)
     }
 
@@ -208,7 +208,7 @@ impl<'a> Decoder<'a> {
         self.number(field, self.known)
     }
 
-    /// A number where only a time is wanted.
+    /// Decodes a numeric field while parsing a `time`.
     fn time_number(&mut self, field: &str) -> Step<u32> {
         self.expected = Expected::Anything;
         let whole = field.find('.');
@@ -219,7 +219,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// A word where only a time is wanted.
+    /// Decodes a word while parsing a `time`.
     fn time_word(&mut self, word: &str) -> Step<u32> {
         let is_date = match keyword(word) {
             Some(
@@ -246,7 +246,7 @@ impl<'a> Decoder<'a> {
         self.check_date()?;
         self.apply_half_of_day()?;
         self.check_time()?;
-        // What a named zone is ahead of UTC depends on the day.
+        // A named zone's UTC offset depends on the date.
         let needs_date = matches!(self.place, Place::Zone(_)) && !self.has(known::DATE);
         if !self.has(known::TIME) || needs_date {
             return Err(Fault::Format);
@@ -379,7 +379,7 @@ impl<'a> Decoder<'a> {
                 return Err(Fault::Format);
             }
             parts.push((digits, &rest[..end]));
-            // Whatever ends a part is dropped.
+            // The character that ends a part is skipped.
             rest = rest.get(end + 1..).unwrap_or("");
         }
         let mut added = 0;
@@ -408,12 +408,12 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    /// A number, given what is known.
+    /// Decodes a number as the next component that `known` lacks.
     fn number(&mut self, field: &str, known: u32) -> Step<u32> {
         let digits = field.bytes().take_while(u8::is_ascii_digit).count();
         match field.as_bytes().get(digits) {
             None => {}
-            // A time run together, or a day with a fraction, which says nothing.
+            // A time without separators, or a day with a fraction, which is ignored.
             Some(b'.') if digits > 2 => return self.run_together(field, known | known::DATE),
             Some(b'.') => {
                 fraction(&field[digits..])?;
@@ -438,7 +438,7 @@ impl<'a> Decoder<'a> {
             known::YEAR_MONTH
                 if self.month_is_named && field.len() >= 3 && self.year_has_two_digits =>
             {
-                // What was taken for a year was the day.
+                // The number that was taken for the year was the day.
                 self.civil.day = self.civil.year;
                 self.civil.year = value;
                 self.year_has_two_digits = false;
@@ -469,7 +469,7 @@ impl<'a> Decoder<'a> {
         } else if known & known::DATE != known::DATE && whole.len() >= 6 {
             let (rest, day) = whole.split_at(whole.len() - 2);
             let (year, month) = rest.split_at(rest.len() - 2);
-            // C's atoi takes the head of what is too long; nobody means such a year.
+            // C's atoi would truncate an overlong year; report it as out of range instead.
             let year_value = year.parse().map_err(|_| Fault::Range)?;
             (self.civil.year, self.civil.month, self.civil.day) =
                 (year_value, number(month)?, number(day)?);
@@ -625,7 +625,7 @@ fn offset(text: &str) -> Step<i32> {
     Ok(if negative { -total } else { total })
 }
 
-/// The number that a text begins with, 0 without digits, and the rest.
+/// Splits off the leading number of `text`, which is 0 if there are no digits.
 fn leading_number(text: &str) -> Step<(i32, &str)> {
     let (digits, rest) =
         text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));

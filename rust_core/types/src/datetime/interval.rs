@@ -8,14 +8,15 @@ use phantom_base::{Error, Result, sqlstate};
 use super::calendar::{MICROS_PER_DAY, MICROS_PER_SECOND};
 
 pub(super) const MONTHS_PER_YEAR: i32 = 12;
-/// Days of a month where lengths are compared.
+/// The days in a month, for comparing intervals.
 pub(super) const DAYS_PER_MONTH: i32 = 30;
 const SECONDS_PER_DAY: f64 = 86_400.0;
-/// A modifier is the fields that are kept, as bits, and the digits of a second.
+/// The field mask that keeps all fields. An interval's type modifier packs such a mask and a
+/// precision.
 const ALL_FIELDS: i32 = 0x7FFF;
 const ALL_DIGITS: i32 = 0xFFFF;
 
-/// Fields of a length, as a modifier counts them.
+/// The bits of the field mask in an interval's type modifier.
 pub(super) mod field {
     pub const MONTH: i32 = 1 << 1;
     pub const YEAR: i32 = 1 << 2;
@@ -32,13 +33,13 @@ pub struct Interval {
     pub months: i32,
     /// Whole days.
     pub days: i32,
-    /// Microseconds, of less or more than a day.
+    /// Microseconds, which may exceed a day.
     pub micros: i64,
 }
 
 impl Interval {
-    /// The length in microseconds, with months of 30 days and days of 24 hours: what it is compared
-    /// and hashed by.
+    /// The length in microseconds, with months of 30 days and days of 24 hours: the key for
+    /// comparing and hashing.
     pub fn span(self) -> i128 {
         let days = i128::from(self.months) * i128::from(DAYS_PER_MONTH) + i128::from(self.days);
         days * i128::from(MICROS_PER_DAY) + i128::from(self.micros)
@@ -49,7 +50,7 @@ impl Interval {
         self.span().cmp(&other.span())
     }
 
-    /// 22008.
+    /// Negates the interval. Fails with 22008 on overflow.
     pub(crate) fn negate(self) -> Result<Self> {
         Ok(Self {
             months: self.months.checked_neg().ok_or_else(out_of_range)?,
@@ -58,7 +59,7 @@ impl Interval {
         })
     }
 
-    /// 22008.
+    /// Adds two intervals. Fails with 22008 on overflow.
     pub(crate) fn add(self, other: Self) -> Result<Self> {
         Ok(Self {
             months: self.months.checked_add(other.months).ok_or_else(out_of_range)?,
@@ -67,7 +68,7 @@ impl Interval {
         })
     }
 
-    /// 22008.
+    /// Subtracts `other`. Fails with 22008 on overflow.
     pub(crate) fn subtract(self, other: Self) -> Result<Self> {
         Ok(Self {
             months: self.months.checked_sub(other.months).ok_or_else(out_of_range)?,
@@ -76,7 +77,8 @@ impl Interval {
         })
     }
 
-    /// Each field times what `scale` makes of it; fractions go to the next smaller field. 22008.
+    /// Applies `scale` to each field, and carries fractions into the next smaller field. Fails with
+    /// 22008 on overflow.
     pub(crate) fn scale(self, scale: impl Fn(f64) -> f64) -> Result<Self> {
         let whole = |value: f64| {
             let fits = value >= f64::from(i32::MIN) && value <= f64::from(i32::MAX);
@@ -87,7 +89,7 @@ impl Interval {
         let more_days = to_micros((months - f64::from(out.months)) * f64::from(DAYS_PER_MONTH));
         let rest = days - f64::from(out.days) + more_days - more_days.trunc();
         let mut seconds = to_micros(rest * SECONDS_PER_DAY);
-        // Rounding may have made a whole day of it.
+        // Rounding may have produced a whole day.
         if seconds.abs() >= SECONDS_PER_DAY {
             let more = (seconds / SECONDS_PER_DAY).trunc();
             out.days = out.days.checked_add(more as i32).ok_or_else(out_of_range)?;
@@ -103,12 +105,12 @@ impl Interval {
         Ok(out)
     }
 
-    /// A part of the length; the divisor is not 0. 22008.
+    /// Divides by a nonzero number. Fails with 22008 on overflow.
     pub fn divide(self, by: f64) -> Result<Self> {
         self.scale(|value| value / by)
     }
 
-    /// Whole days out of the hours. 22008.
+    /// Converts each 24 hours into a day. Fails with 22008 on overflow.
     pub(crate) fn justify_hours(self) -> Result<Self> {
         let days = (self.micros / MICROS_PER_DAY) as i32;
         let mut out = Self {
@@ -120,7 +122,7 @@ impl Interval {
         Ok(out)
     }
 
-    /// Whole months out of the days. 22008.
+    /// Converts each 30 days into a month. Fails with 22008 on overflow.
     pub(crate) fn justify_days(self) -> Result<Self> {
         let mut out = self.with_months_of_days()?;
         if out.months > 0 && out.days < 0 {
@@ -131,10 +133,10 @@ impl Interval {
         Ok(out)
     }
 
-    /// Both, and one sign for all fields. 22008.
+    /// Justifies hours and days, and gives all fields the same sign. Fails with 22008 on overflow.
     pub(crate) fn justify(self) -> Result<Self> {
         let same_sign = self.days > 0 && self.micros > 0 || self.days < 0 && self.micros < 0;
-        // Months first, where days might not take those of the hours.
+        // Convert days to months first, in case adding the days from the hours would overflow.
         let mut out = if same_sign { self.with_months_of_days()? } else { self };
         let days = (out.micros / MICROS_PER_DAY) as i32;
         out.micros %= MICROS_PER_DAY;
@@ -165,7 +167,7 @@ impl Interval {
         }
     }
 
-    /// What a column with this modifier holds of it.
+    /// Truncates and rounds the interval to a type modifier.
     pub(crate) fn fit(self, typmod: i32) -> Self {
         let Some((fields, digits)) = interval_typmod(typmod) else { return self };
         let mut out = self;
@@ -194,7 +196,7 @@ impl Interval {
     }
 }
 
-/// The fields and digits that a modifier keeps; `None` when it says nothing.
+/// The field mask and precision of a type modifier; `None` if there is no modifier.
 pub(crate) fn interval_typmod(typmod: i32) -> Option<(i32, Option<u32>)> {
     if typmod < 0 {
         return None;
@@ -204,12 +206,12 @@ pub(crate) fn interval_typmod(typmod: i32) -> Option<(i32, Option<u32>)> {
     Some((typmod >> 16 & ALL_FIELDS, digits))
 }
 
-/// The modifier of fields and digits.
+/// Packs a field mask and a precision into a type modifier.
 pub(crate) fn pack_interval(fields: i32, digits: Option<i32>) -> i32 {
     (fields & ALL_FIELDS) << 16 | digits.unwrap_or(ALL_DIGITS) & ALL_DIGITS
 }
 
-/// How a modifier is written behind the type's name; `None` if it keeps no fields that have a name.
+/// The SQL qualifier for a field mask, such as ` year`; `None` if the mask has none.
 pub(crate) fn interval_fields(fields: i32) -> Option<&'static str> {
     use field::{DAY, HOUR, MINUTE, MONTH, SECOND, YEAR};
     const FORMS: [(i32, &str); 14] = [
@@ -231,7 +233,7 @@ pub(crate) fn interval_fields(fields: i32) -> Option<&'static str> {
     FORMS.iter().find(|(form, _)| *form == fields).map(|(_, words)| *words)
 }
 
-/// A number of seconds or days to the millionth.
+/// Rounds a number of seconds or days to six decimal places.
 fn to_micros(value: f64) -> f64 {
     (value * 1_000_000.0).round_ties_even() / 1_000_000.0
 }

@@ -15,7 +15,7 @@ const MICROS_PER_HOUR: i64 = 60 * MICROS_PER_MINUTE;
 /// Quarters of a day in a year of 365.25 days.
 const QUARTERS_PER_YEAR: i64 = 1_461;
 
-/// Parts of a clock, which both have.
+/// The time-of-day fields, which `interval` and `time` share.
 fn clock_part(unit: Unit, micros: i64) -> Option<Part> {
     Some(match unit {
         Unit::Microseconds => Part::Whole(micros % MICROS_PER_MINUTE),
@@ -27,7 +27,7 @@ fn clock_part(unit: Unit, micros: i64) -> Option<Part> {
     })
 }
 
-/// Seconds of a year are those of 365.25 days, of a month those of 30.
+/// The months and days of an interval in seconds, with years of 365.25 days and months of 30.
 fn seconds_of_days(interval: Interval) -> i64 {
     let years = i64::from(interval.months / MONTHS_PER_YEAR);
     let months = i64::from(interval.months % MONTHS_PER_YEAR);
@@ -127,7 +127,7 @@ pub(crate) fn truncate_interval(name: &str, interval: Interval) -> Result<Interv
     })
 }
 
-/// `date_bin(stride, instant, origin)`: where the bin begins. 0A000, 22008.
+/// `date_bin(stride, instant, origin)`: the start of the bin. Fails with 0A000 or 22008.
 pub(crate) fn bin(stride: Interval, micros: i64, origin: i64) -> Result<i64> {
     let overflow = |message: &str| Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, message);
     if stride.months != 0 {

@@ -14,14 +14,14 @@ use crate::format::TO_STRING;
 const MICROS_PER_MINUTE: i64 = 60 * MICROS_PER_SECOND;
 const MICROS_PER_HOUR: i64 = 60 * MICROS_PER_MINUTE;
 
-/// A length as its text shows it. All fields may have signs of their own.
+/// An interval split into its printed fields, each with its own sign.
 struct Fields {
     years: i32,
     months: i32,
     days: i32,
     hours: i64,
     minutes: i64,
-    /// With their fraction.
+    /// The seconds with their fraction, in microseconds.
     micros: i64,
 }
 
@@ -38,7 +38,7 @@ impl Fields {
     }
 }
 
-/// Appends a length.
+/// Appends an interval's text.
 pub(crate) fn write_interval(interval: Interval, output: IntervalOutput, out: &mut String) {
     let fields = Fields::of(interval);
     match output {
@@ -77,7 +77,7 @@ fn write_postgres(interval: Interval, fields: &Fields, out: &mut String) {
     for (value, unit) in [(fields.years, "year"), (fields.months, "mon"), (fields.days, "day")] {
         if value != 0 {
             let blank = if is_first { "" } else { " " };
-            // After a negative field the sign is said.
+            // A positive field after a negative one gets an explicit sign.
             let sign = if is_negative && value > 0 { "+" } else { "" };
             let plural = if value == 1 { "" } else { "s" };
             write!(out, "{blank}{sign}{value} {unit}{plural}").expect(TO_STRING);
@@ -107,7 +107,7 @@ fn write_verbose(fields: &Fields, out: &mut String) {
         (fields.minutes, "min"),
     ];
     for (value, unit) in whole.into_iter().filter(|(value, _)| *value != 0) {
-        // The first field has no sign: it says by `ago` what all others are measured against.
+        // The first field prints no sign. If it is negative, `ago` negates all fields.
         is_ago = if is_first { value < 0 } else { is_ago };
         let value = if is_ago { -value } else { value };
         let plural = if value == 1 { "" } else { "s" };
@@ -201,10 +201,10 @@ fn write_iso(interval: Interval, fields: &Fields, out: &mut String) {
     }
 }
 
-/// Why a text is no length.
+/// The reason why a text is not a valid interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
-    /// It has no such form.
+    /// The syntax is invalid.
     Format,
     /// A field is out of range.
     Range,
@@ -212,7 +212,8 @@ enum Fault {
 
 type Step<T = ()> = std::result::Result<T, Fault>;
 
-/// Reads a length; the modifier says what a bare number counts. 22007, 22015, 22008.
+/// Parses an interval. The type modifier gives the unit of a bare number. Fails with 22007, 22015
+/// or 22008.
 pub(crate) fn read_interval(text: &str, typmod: i32, output: IntervalOutput) -> Result<Interval> {
     let fields = interval_typmod(typmod).map_or(0x7FFF, |(fields, _)| fields);
     let read = decode(text, fields, output).or_else(|fault| match fault {
@@ -234,7 +235,7 @@ pub(crate) fn read_interval(text: &str, typmod: i32, output: IntervalOutput) -> 
     Ok(Interval { months, days: sum.days, micros: sum.micros }.fit(typmod))
 }
 
-/// What has been read so far.
+/// The fields accumulated so far.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sum {
     years: i32,
@@ -243,7 +244,7 @@ struct Sum {
     micros: i64,
 }
 
-/// A whole number and a fraction behind it, of one sign.
+/// An integer part and a fraction with the same sign.
 type Amount = (i64, f64);
 
 impl Sum {
@@ -252,7 +253,7 @@ impl Sum {
         self.micros = self.micros.checked_add(whole).ok_or(Fault::Range)?;
         let exact = fraction * unit as f64;
         let mut part = exact.trunc();
-        // Half a microsecond is none.
+        // Exactly half a microsecond rounds toward zero.
         if exact - part > 0.5 {
             part += 1.0;
         } else if exact - part < -0.5 {
@@ -262,7 +263,7 @@ impl Sum {
         Ok(())
     }
 
-    /// Days, and what a fraction of `unit` days is.
+    /// Adds an amount of `unit` days, and carries a fractional day into microseconds.
     fn add_days(&mut self, (whole, fraction): Amount, unit: i32) -> Step {
         let exact = fraction * f64::from(unit);
         let whole = whole.checked_mul(unit.into()).ok_or(Fault::Range)? + exact.trunc() as i64;
@@ -315,8 +316,8 @@ impl Sum {
     }
 }
 
-/// `1 year 2 days 03:04`, `@ 1 hour ago`, `1-2 3 4:05`: fields are taken from the last to the first, for
-/// a unit stands behind its number.
+/// Parses `1 year 2 days 03:04`, `@ 1 hour ago` or `1-2 3 4:05`. Fields are read from last to
+/// first, because a unit follows its number.
 fn decode(text: &str, wanted: i32, output: IntervalOutput) -> Step<Sum> {
     let fields = cut(text).ok_or(Fault::Format)?;
     let is_signed = |field: &str| field.starts_with(['+', '-']);
@@ -330,7 +331,7 @@ fn decode(text: &str, wanted: i32, output: IntervalOutput) -> Step<Sum> {
         let negative = all_negative || field.starts_with('-');
         let added = match shape {
             Shape::Word | Shape::Signed => {
-                // What stands before `ago` has a unit; of several the first counts.
+                // A number before `ago` needs a unit. Of several units in a row, the first wins.
                 is_ago = is_ago || field == "ago";
                 unit = match field.as_str() {
                     "ago" => Some(Unit::Other),
@@ -368,13 +369,13 @@ impl Interval {
     /// Reads an interval as in the default `IntervalStyle`.
     ///
     /// # Errors
-    /// `22007` or `22015` for a text that is none.
+    /// `22007` or `22015` for an invalid interval.
     pub fn parse(text: &str) -> Result<Self> {
         read_interval(text, crate::NO_TYPMOD, IntervalOutput::Postgres)
     }
 }
 
-/// Bits of the fields that a text may say once each.
+/// The field bits that a unit sets. Each may be set only once.
 fn mask(unit: Unit, fraction: f64) -> u32 {
     match unit {
         Unit::Microseconds => 1,
@@ -395,7 +396,7 @@ fn mask(unit: Unit, fraction: f64) -> u32 {
 
 const MASK_TIME: u32 = 4 | 8 | 16;
 
-/// What a bare number counts: the last of the fields that the type has.
+/// The unit of a bare number: the smallest field in the type's mask.
 fn last_field(wanted: i32) -> Unit {
     match wanted {
         field::YEAR => Unit::Year,
@@ -509,7 +510,8 @@ fn decode_iso(text: &str) -> Step<Sum> {
     Ok(sum)
 }
 
-/// A date or a time without letters; what follows it.
+/// Parses a date or time in ISO 8601's alternative format, without unit letters. Returns the
+/// remaining text.
 fn iso_alternative<'a>(
     sum: &mut Sum,
     is_time: bool,
@@ -553,7 +555,7 @@ fn iso_alternative<'a>(
     Err(Fault::Format)
 }
 
-/// A number with a sign and a fraction, how many digits it has before the point, and what follows.
+/// Parses a signed decimal. Returns it, its number of integer digits, and the remaining text.
 fn iso_number(text: &str) -> Step<(Amount, usize, &str)> {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let digits = unsigned.find(|c: char| !c.is_ascii_digit()).unwrap_or(unsigned.len());

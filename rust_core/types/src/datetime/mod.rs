@@ -37,7 +37,8 @@ pub(crate) use parts::{
 };
 pub(crate) use print::{write_date, write_instant, write_time_of_day, write_timestamp};
 
-/// Rounds an instant to so many digits of a second, half away from 2000-01-01; a time, from midnight.
+/// Rounds an instant or a time to the precision `typmod`. Halves round away from 2000-01-01, or
+/// from midnight.
 pub(crate) fn fit_instant(micros: i64, typmod: i32) -> i64 {
     let Ok(digits @ 0..6) = u32::try_from(typmod) else { return micros };
     if matches!(micros, INSTANT_INFINITY | INSTANT_NEGATIVE_INFINITY) {

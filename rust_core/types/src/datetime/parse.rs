@@ -13,12 +13,12 @@ use super::calendar::{
 use super::decode::{Decoded, Special, decode, decode_time};
 use crate::{DateOrder, TimeZone};
 
-/// What `now` and `today` mean, and how to read what is ambiguous.
+/// The context for parsing dates: the current time, and the settings that resolve ambiguity.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Today<'a> {
     /// The transaction's time, in microseconds since 2000-01-01 UTC.
     pub now: i64,
-    /// Set once a text asks for it.
+    /// Set when a text such as `now` uses the current time.
     pub asked: &'a Cell<bool>,
     /// The session's zone.
     pub zone: &'a TimeZone,
@@ -27,7 +27,7 @@ pub(crate) struct Today<'a> {
 }
 
 impl Today<'_> {
-    /// What the session's clock shows.
+    /// The current local time and UTC offset in the session's zone.
     pub(super) fn civil(&self) -> (Civil, i32) {
         self.asked.set(true);
         let (civil, offset) = civil_of_instant(self.now, self.zone);
@@ -35,18 +35,18 @@ impl Today<'_> {
     }
 }
 
-/// Why a text is no date.
+/// The reason why a text is not a valid date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// It has no such form.
+    /// The syntax is invalid.
     Format,
     /// A field is out of range.
     Range,
-    /// Day or month are out of range: perhaps they were meant the other way round.
+    /// The day or month is out of range, perhaps because they are swapped.
     Order,
     /// The offset is out of range.
     Offset,
-    /// A name that no zone has.
+    /// The time zone name is unknown.
     Zone,
 }
 
@@ -57,7 +57,7 @@ pub(super) enum Abbreviation {
     InZone(&'static str),
 }
 
-/// Where a reading's offset from UTC comes from.
+/// The source of a local time's UTC offset.
 #[derive(Clone, Debug)]
 pub(super) enum Place {
     Session,
@@ -78,12 +78,12 @@ impl Place {
         }
     }
 
-    /// The place that a name or an abbreviation means. 22023.
+    /// Resolves a zone name or abbreviation. Fails with 22023 if it is unknown.
     fn named(name: &str) -> Result<Self> {
         if let Some(place) = Self::of_abbreviation(&name.to_ascii_lowercase()) {
             return Ok(place);
         }
-        // A bare offset is POSIX's, which counts to the west.
+        // A bare offset follows POSIX, where west is positive.
         let zone = TimeZone::from_name(name).or_else(|| TimeZone::from_posix(name));
         zone.map(Self::Zone).ok_or_else(|| unknown_zone(name))
     }
@@ -102,7 +102,7 @@ impl Place {
     }
 }
 
-/// Reads a date, in days since 2000-01-01. 22007, 22008.
+/// Reads a date, in days since 2000-01-01. Fails with 22007 or 22008.
 pub(crate) fn read_date(text: &str, today: Today<'_>) -> Result<i32> {
     let decoded = decode(text, today).map_err(|fault| refuse(fault, text, "date"))?;
     match decoded.special {
@@ -119,7 +119,7 @@ pub(crate) fn read_date(text: &str, today: Today<'_>) -> Result<i32> {
     Ok(days as i32)
 }
 
-/// Reads an instant, in microseconds since 2000-01-01 UTC. 22007, 22008, 22009, 22023.
+/// Reads an instant, in microseconds since 2000-01-01 UTC. Fails with 22007, 22008, 22009 or 22023.
 pub(crate) fn read_instant(text: &str, today: Today<'_>) -> Result<i64> {
     const TYPE: &str = "timestamp with time zone";
     let decoded = decode(text, today).map_err(|fault| refuse(fault, text, TYPE))?;
@@ -135,8 +135,8 @@ pub(crate) fn read_instant(text: &str, today: Today<'_>) -> Result<i64> {
     place.instant(&civil, today.zone).ok_or_else(|| out_of_range("timestamp", text))
 }
 
-/// Reads a timestamp without a zone, in microseconds since 2000-01-01 of its clock. Whatever zone
-/// stands there says nothing. 22007, 22008, 22009, 22023.
+/// Reads a timestamp without a zone, in microseconds since 2000-01-01. A zone in the text is
+/// ignored. Fails with 22007, 22008, 22009 or 22023.
 pub(crate) fn read_timestamp(text: &str, today: Today<'_>) -> Result<i64> {
     let decoded = decode(text, today).map_err(|fault| refuse(fault, text, "timestamp"))?;
     match decoded.special {
@@ -147,13 +147,13 @@ pub(crate) fn read_timestamp(text: &str, today: Today<'_>) -> Result<i64> {
     }
 }
 
-/// Reads a time of day, in microseconds since midnight. 22007, 22008, 22009, 22023.
+/// Reads a time of day, in microseconds since midnight. Fails with 22007, 22008, 22009 or 22023.
 pub(crate) fn read_time(text: &str, today: Today<'_>) -> Result<i64> {
     let civil = decode_time(text, today).map_err(|fault| refuse(fault, text, "time"))?;
     Ok(civil.time_micros())
 }
 
-/// What the clock of a zone shows at an instant (`instant AT TIME ZONE name`). 22023.
+/// The local time of an instant in a zone (`instant AT TIME ZONE name`). Fails with 22023.
 pub(crate) fn local_in(name: &str, micros: i64) -> Result<i64> {
     let seconds = match Place::named(name)? {
         Place::Offset(seconds) => seconds,
@@ -165,7 +165,7 @@ pub(crate) fn local_in(name: &str, micros: i64) -> Result<i64> {
     local.filter(|&local| instant_in_range(local)).ok_or_else(beyond)
 }
 
-/// The instant at which the clock of a zone shows a timestamp (`timestamp AT TIME ZONE name`). 22023.
+/// The instant of a local time in a zone (`timestamp AT TIME ZONE name`). Fails with 22023.
 pub(crate) fn instant_in(name: &str, local: i64) -> Result<i64> {
     let place = Place::named(name)?;
     place.instant(&Civil::of_micros(local), &TimeZone::utc()).ok_or_else(beyond)
@@ -175,7 +175,7 @@ fn beyond() -> Error {
     Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp out of range")
 }
 
-/// The zone that `date_trunc(.., zone)` names. 22023.
+/// The zone that `date_trunc(.., zone)` names. Fails with 22023.
 pub(crate) fn zone_offset(name: &str) -> Result<TimeZone> {
     Ok(match Place::named(name)? {
         Place::Offset(seconds) => TimeZone::fixed(seconds),

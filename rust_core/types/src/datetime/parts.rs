@@ -13,7 +13,7 @@ const INSTANT: &str = "timestamp with time zone";
 const LOCAL: &str = "timestamp without time zone";
 const DATE: &str = "date";
 const UNIX_EPOCH_MICROS: i64 = UNIX_EPOCH_DAYS * MICROS_PER_DAY;
-/// Letters of a word by which units are told.
+/// Units are matched on this many leading letters.
 const UNIT_LETTERS: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,12 +40,12 @@ pub(super) enum Unit {
     Zone,
     ZoneHour,
     ZoneMinute,
-    /// A word of dates that is no unit (`now`, `today`).
+    /// A date keyword that is not a unit (`now`, `today`).
     Other,
 }
 
 impl Unit {
-    /// Whether it is a word of intervals, the only ones that `date_trunc` knows.
+    /// Whether this is an interval unit. `date_trunc` accepts only those.
     pub fn is_length(self) -> bool {
         !matches!(
             self,
@@ -59,7 +59,7 @@ impl Unit {
         )
     }
 
-    /// The unit that a word of a length of time means.
+    /// The interval unit that `word` names.
     pub fn of_length(word: &str) -> Option<Self> {
         Self::parse(word).filter(|unit| unit.is_length())
     }
@@ -122,15 +122,15 @@ pub(super) fn unsupported(name: &str, type_name: &str) -> Error {
     )
 }
 
-/// A part's value before it is given a type.
+/// An extracted field, before conversion to `numeric` or `double precision`.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Part {
     Whole(i64),
-    /// Microseconds that are shown as so many digits after the point of a larger unit.
+    /// Microseconds, and the number of decimal places that express them in a larger unit.
     Scaled(i64, u32),
-    /// Seconds since 1970 of microseconds since 2000.
+    /// Microseconds since 2000, to be shown as seconds since 1970.
     Epoch(i64),
-    /// A Julian day and microseconds of it.
+    /// A Julian day and the microseconds into it.
     Julian(i64, i64),
     Infinite(bool),
     Null,
@@ -163,7 +163,7 @@ impl Part {
             Self::Infinite(false) => f64::NEG_INFINITY,
             Self::Infinite(true) => f64::INFINITY,
             Self::Whole(value) => value as f64,
-            // Added up as PostgreSQL does, for the last bit depends on it.
+            // Sum in PostgreSQL's order, because the last bit depends on it.
             Self::Scaled(value, 3) => {
                 (value / MICROS_PER_SECOND * 1000) as f64
                     + (value % MICROS_PER_SECOND) as f64 / 1000.0
@@ -185,7 +185,7 @@ impl Part {
     }
 }
 
-/// What of an infinite value grows without end; of the rest there is nothing to say.
+/// A field of an infinite value: infinite if the field grows monotonically, otherwise NULL.
 fn infinite_part(unit: Unit, later: bool) -> Part {
     match unit {
         Unit::Year
@@ -199,11 +199,11 @@ fn infinite_part(unit: Unit, later: bool) -> Part {
     }
 }
 
-/// Parts of the calendar, which dates have too.
+/// The calendar fields, which `date` has too.
 fn calendar_part(unit: Unit, civil: &Civil) -> Option<Part> {
     let year = i64::from(civil.year);
     let no_year_zero = |year: i64| if year > 0 { year } else { year - 1 };
-    // Periods of so many years are counted from year 1, and before it backwards.
+    // Centuries and millennia count forward from year 1, and backward before it.
     let period = |years: i64| {
         if year > 0 { (year + years - 1) / years } else { -((years - year) / years) }
     };
@@ -224,7 +224,7 @@ fn calendar_part(unit: Unit, civil: &Civil) -> Option<Part> {
     }))
 }
 
-/// Parts of a reading of calendar and clock.
+/// The fields of a broken-down date and time.
 fn civil_part(unit: Unit, civil: &Civil) -> Option<Part> {
     let seconds = i64::from(civil.second) * MICROS_PER_SECOND + i64::from(civil.micros);
     Some(match unit {
@@ -238,7 +238,7 @@ fn civil_part(unit: Unit, civil: &Civil) -> Option<Part> {
     })
 }
 
-/// Of an instant in a zone, or of a timestamp, which has none.
+/// Extracts a field from an instant in `zone`, or from a timestamp if `zone` is `None`.
 fn instant_part_of(name: &str, micros: i64, zone: Option<&TimeZone>) -> Result<Part> {
     let type_name = type_name(zone);
     let (unit, name) = unit_of(name, type_name)?;
@@ -318,7 +318,7 @@ pub(crate) fn date_part_as_timestamp(name: &str, days: i32) -> Result<Option<f64
     }
     Ok(match unit {
         Unit::Epoch => Some(((i64::from(days) - UNIX_EPOCH_DAYS) * 86_400) as f64),
-        // Zones included: this timestamp has none.
+        // Zone fields are unsupported too, since this timestamp has no zone.
         _ => civil_part(unit, &midnight).ok_or_else(|| unsupported(&name, LOCAL))?.float(),
     })
 }
@@ -340,7 +340,8 @@ pub(crate) fn truncate(name: &str, micros: i64, zone: Option<&TimeZone>) -> Resu
     let month = Civil { day: 1, ..day };
     let year = |year| Civil { year, month: 1, ..month };
     let y = civil.year;
-    // The first year of a period that begins with a year 1; before it, counted backwards.
+    // The first year of a century or millennium. They count forward from year 1, and backward
+    // before it.
     let first = |years: i32| {
         if y > 0 {
             (y + years - 1) / years * years - (years - 1)
@@ -367,7 +368,8 @@ pub(crate) fn truncate(name: &str, micros: i64, zone: Option<&TimeZone>) -> Resu
         Unit::Millennium => year(first(1000)),
         _ => return Err(unsupported(&name, type_name)),
     };
-    // Below a day the offset stays, so that the second of two equal hours is not lost.
+    // Units below a day keep the offset, so that an hour repeated at the end of daylight saving
+    // time stays distinct.
     let below_day = matches!(
         unit,
         Unit::Microseconds | Unit::Milliseconds | Unit::Second | Unit::Minute | Unit::Hour

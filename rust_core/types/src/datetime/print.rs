@@ -13,7 +13,7 @@ use crate::{DateOrder, DateOutput, SessionFormat};
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 const DAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
-/// Characters of an abbreviation that are printed at most.
+/// The most characters of a zone abbreviation that are printed.
 const ABBREVIATION_MAX: usize = 10;
 
 /// Appends a date.
@@ -48,7 +48,7 @@ pub(crate) fn write_timestamp(micros: i64, format: &SessionFormat, out: &mut Str
     }
 }
 
-/// Appends a time of day; midnight is `24:00:00` at the end of it.
+/// Appends a time of day. The end of the day prints as `24:00:00`.
 pub(crate) fn write_time_of_day(micros: i64, out: &mut String) {
     let mut civil = Civil::of_micros(micros);
     if micros == MICROS_PER_DAY {

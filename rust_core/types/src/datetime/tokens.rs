@@ -1,10 +1,10 @@
-//! A date or instant cut into fields: numbers, words, dates, times, offsets.
+//! Splits the text of a date or timestamp into fields: numbers, words, dates, times and offsets.
 //!
-//! The rules by which PostgreSQL cuts: a digit begins a number, a time where a colon follows, a
-//! date where a separator follows; a letter begins a word, or a date or zone name where a
-//! separator follows; a sign begins an offset. Other punctuation is a blank.
+//! The rules are PostgreSQL's. A digit starts a number, or a time if a colon follows, or a date if
+//! a separator follows. A letter starts a word, or a date or zone name if a separator follows. A
+//! sign starts an offset. Other punctuation counts as a space.
 
-/// What a field looks like.
+/// The lexical kind of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     Number,
@@ -18,10 +18,10 @@ pub(super) enum Shape {
 
 /// More fields than any date has.
 const FIELDS_MAX: usize = 25;
-/// Letters of a word by which keywords are told.
+/// Keywords are matched on this many leading letters.
 const KEYWORD_LETTERS: usize = 10;
 
-/// The fields in order, in lower case; `None` where a character fits nowhere.
+/// The fields in order, in lower case; `None` if the text cannot be split into fields.
 pub(super) fn cut(text: &str) -> Option<Vec<(Shape, String)>> {
     let mut cutter = Cutter { rest: text.as_bytes(), field: String::new() };
     let mut fields = Vec::new();
@@ -56,7 +56,7 @@ impl Cutter<'_> {
         }
     }
 
-    /// Passes what separates fields; whether there is another field.
+    /// Skips separators, and returns whether another field follows.
     fn skip_blanks(&mut self) -> bool {
         let blank = |byte: &u8| {
             is_blank(*byte) || byte.is_ascii_punctuation() && !matches!(byte, b'.' | b'+' | b'-')
@@ -144,7 +144,7 @@ fn is_blank(byte: u8) -> bool {
     crate::format::is_space(char::from(byte))
 }
 
-/// What a word means in a date.
+/// The meaning of a word in a date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Keyword {
     Infinity,
@@ -168,13 +168,13 @@ pub(super) enum Keyword {
     IsoTime,
     /// A Julian day follows.
     Julian,
-    /// A word that may stand anywhere.
+    /// A noise word, allowed anywhere.
     Ignored,
-    /// A unit, which has no place in a date.
+    /// A unit, which is invalid in a date.
     Unit,
 }
 
-/// The keyword that a lower-case word is; only ten letters count.
+/// The keyword for a lower-case word, matched on its first ten letters.
 pub(super) fn keyword(word: &str) -> Option<Keyword> {
     use Keyword::{
         Ad, AllBalls, Am, Bc, DayOfWeek, Dst, Epoch, Ignored, Infinity, IsoTime, Julian, Month,

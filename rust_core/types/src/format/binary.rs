@@ -34,7 +34,7 @@ pub fn send<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mu
 /// Reads a value of `ty` that a client sent as bind parameter `parameter` (from 1).
 ///
 /// # Errors
-/// Those of `read_binary`, and `22P02` for what is no label.
+/// As `read_binary`, and `22P02` for an unknown enum label.
 pub fn receive(ty: TypeId, bytes: &[u8], parameter: usize, cx: &EvalContext) -> Result<Datum> {
     if ty.is_enum() {
         return read_text(ty, NO_TYPMOD, validate_utf8(bytes)?, cx);
@@ -94,8 +94,9 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
     }
 }
 
-/// Reads a value of `ty` that a client sent as bind parameter `parameter` (from 1), and fits it
-/// into the modifier. 08P01 when bytes are missing, 22P03 when some are left or are wrong.
+/// Reads a value of `ty` that a client sent as bind parameter `parameter` (from 1), and applies the
+/// type modifier. Fails with 08P01 if bytes are missing, and with 22P03 if they are invalid or left
+/// over.
 pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> Result<Datum> {
     let mut reader = Reader::new(bytes);
     let short = |_: Truncated| too_short();
@@ -165,7 +166,7 @@ fn too_long(parameter: usize) -> Error {
     Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, message)
 }
 
-/// The version of its binary form, before the text.
+/// The version byte that precedes the text in the binary format of `jsonb`.
 const JSONB_VERSION: u8 = 1;
 
 fn read_jsonb(bytes: &[u8]) -> Result<Datum> {
@@ -187,7 +188,7 @@ fn read_characters(ty: TypeId, typmod: i32, text: &str) -> Result<Datum> {
     Ok(Datum::text(fitted))
 }
 
-/// What PostgreSQL says when a message ends inside a value.
+/// PostgreSQL's error for a message that ends inside a value.
 pub(crate) fn too_short() -> Error {
     Error::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
 }

@@ -11,7 +11,7 @@ use crate::TypeId;
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
 
-/// Appends the text of bytes.
+/// Appends the text of a `bytea`.
 pub(super) fn write_bytes(bytes: &[u8], output: BytesOutput, out: &mut String) {
     match output {
         BytesOutput::Hex => {
@@ -30,7 +30,7 @@ pub(super) fn write_bytes(bytes: &[u8], output: BytesOutput, out: &mut String) {
     }
 }
 
-/// Appends two digits a byte.
+/// Appends two hex digits per byte.
 pub(crate) fn write_hex(bytes: &[u8], out: &mut String) {
     out.reserve(bytes.len() * 2);
     for &byte in bytes {
@@ -48,7 +48,7 @@ pub(super) fn parse_bytes(text: &str) -> Result<Vec<u8>> {
     }
 }
 
-/// Reads two digits a byte, with blanks between them. 22023.
+/// Reads two hex digits per byte, with optional spaces between bytes. Fails with 22023.
 pub(crate) fn read_hex(digits: &str) -> Result<Vec<u8>> {
     let invalid = |message: String| Error::new(sqlstate::INVALID_PARAMETER_VALUE, message);
     let digit = |c: char| {
@@ -70,7 +70,7 @@ pub(crate) fn read_hex(digits: &str) -> Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Reads characters as they are, `\\` and `\377`. 22P02.
+/// Reads the escape format: plain characters, `\\` and `\377`. Fails with 22P02.
 pub(crate) fn read_escaped(text: &str) -> Result<Vec<u8>> {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -111,7 +111,7 @@ pub(super) fn write_lsn(lsn: u64, out: &mut String) {
     write!(out, "{:X}/{:X}", lsn >> 32, lsn as u32).expect("a String takes every write");
 }
 
-/// Reads two halves of up to eight digits, with a slash between them.
+/// Reads a `pg_lsn`: two numbers of up to eight hex digits, separated by a slash.
 pub(super) fn parse_lsn(text: &str) -> Result<u64> {
     let half = |digits: &str| {
         let is_plain = digits.len() <= 8 && digits.bytes().all(|it| it.is_ascii_hexdigit());
@@ -121,7 +121,7 @@ pub(super) fn parse_lsn(text: &str) -> Result<u64> {
     read.ok_or_else(|| invalid_input(TypeId::PG_LSN, text))
 }
 
-/// Reads 32 digits, with a hyphen behind any four, and braces around them or not.
+/// Reads 32 hex digits, with an optional hyphen after any group of four, and optional braces.
 pub(super) fn parse_uuid(text: &str) -> Result<[u8; 16]> {
     let invalid = || invalid_input(TypeId::UUID, text);
     let digits = match text.strip_prefix('{') {

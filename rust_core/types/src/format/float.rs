@@ -1,8 +1,8 @@
 //! float8 and float4 as text.
 //!
-//! With `extra_float_digits` above 0 (the default) the shortest digits that read back as the same
-//! value; of those the closest to it. PostgreSQL leaves out digits that lie exactly half way to a
-//! neighbour, though these too would read back; so is done here.
+//! With `extra_float_digits` above 0 (the default), the output is the shortest decimal that reads
+//! back as the same value, and the closest one if there are several. Like PostgreSQL, it skips
+//! decimals that lie exactly halfway to a neighbouring float, although they would read back too.
 
 use std::fmt::Write as _;
 use std::ops::Neg;
@@ -20,13 +20,15 @@ const REAL_DIGITS: i32 = 6;
 /// Decimals of up to 17 digits lie half way between floats only within these magnitudes.
 const HALF_WAY_MIN: f64 = 1e15;
 const HALF_WAY_MAX: f64 = 1e42;
-/// A fraction of more binary digits has more than 17 decimal ones, so none is half way to it.
+/// A fraction with more binary digits than this has over 17 decimal digits, so no short decimal is
+/// halfway to it.
 const FRACTIONS: f64 = 131_072.0;
 /// The same two bounds for float4, whose longest texts have 9 digits.
 const REAL_HALF_WAY_MIN: f32 = 4e6;
 const REAL_HALF_WAY_MAX: f32 = 1e19;
 
-/// Reads `float8in`'s syntax. 22P02, 22003 when too large or too small to be told from 0.
+/// Reads `float8in`'s syntax. Fails with 22P02 for bad syntax, and with 22003 on overflow or
+/// underflow.
 pub fn parse_float(text: &str) -> Result<f64> {
     parse(text, TypeId::FLOAT8, |value| value, |value| (value == 0.0, value.is_infinite()))
 }
@@ -36,8 +38,8 @@ pub(crate) fn parse_real(text: &str) -> Result<f32> {
     parse(text, TypeId::FLOAT4, |value| value as f32, |value| (value == 0.0, value.is_infinite()))
 }
 
-/// Reads a float of either width. `of_c` narrows what only C's syntax says, `ends` tells whether a
-/// value is zero and whether it is infinite.
+/// Reads a float of either width. `of_c` narrows a value written in C-only syntax, and `ends`
+/// returns whether a value is zero and whether it is infinite.
 fn parse<T: FromStr + Neg<Output = T> + Copy>(
     text: &str,
     ty: TypeId,
@@ -74,7 +76,7 @@ fn parse<T: FromStr + Neg<Output = T> + Copy>(
     Ok(value)
 }
 
-/// What C's `strtod` takes and Rust does not: `0x1f`, `0x1.8p3`, `nan(1)`.
+/// Parses the forms that C's `strtod` accepts and Rust does not: `0x1f`, `0x1.8p3`, `nan(1)`.
 fn c_forms(unsigned: &str) -> Option<f64> {
     let lower = unsigned.to_ascii_lowercase();
     if let Some(note) = lower.strip_prefix("nan(").and_then(|rest| rest.strip_suffix(')')) {
@@ -94,7 +96,7 @@ fn c_forms(unsigned: &str) -> Option<f64> {
         if mantissa >> 59 == 0 {
             mantissa = mantissa << 4 | digit;
         } else {
-            // Too small to count but for rounding: it says that more than a half is left.
+            // The digit matters only for rounding, so keep it as a sticky bit.
             mantissa |= u64::from(digit != 0);
             power = power.saturating_add(4);
         }
@@ -104,7 +106,7 @@ fn c_forms(unsigned: &str) -> Option<f64> {
     }
     let places = i32::try_from(fraction.len()).ok()?;
     power = power.saturating_sub(places.checked_mul(4)?);
-    // In two steps, for the power alone may be too small for a float.
+    // Scale in two steps, because the power alone may underflow.
     let half = power.clamp(-2200, 2200) / 2;
     let rest = power.clamp(-2200, 2200) - half;
     Some(mantissa as f64 * 2f64.powi(half) * 2f64.powi(rest))
@@ -116,7 +118,7 @@ fn exponent(text: &str) -> Option<i32> {
     if unsigned.is_empty() || !unsigned.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
-    // Beyond any float's is as good as far beyond it.
+    // Saturate: any exponent beyond a float's range gives the same result.
     let size = unsigned.parse().unwrap_or(i32::MAX);
     Some(if text.starts_with('-') { -size } else { size })
 }
@@ -165,12 +167,12 @@ pub(crate) fn write_real(value: f32, extra_float_digits: i32, out: &mut String) 
     }
 }
 
-/// As `shortest`, of a float4.
+/// Like `shortest`, for a float4.
 fn shortest_real(value: f32) -> String {
     let mut text = format!("{value:e}");
     let digits = text.bytes().take_while(|&byte| byte != b'e').filter(u8::is_ascii_digit).count();
     if value.fract() != 0.0 && (f64::from(value) * FRACTIONS).fract() == 0.0 {
-        // Of two that are equally close, the even one.
+        // Ties go to the even digit.
         let even = format!("{value:.*e}", digits - 1);
         text = if even.parse() == Ok(value) { even } else { text };
     }
@@ -197,7 +199,7 @@ fn shortest(value: f64) -> String {
         return text;
     }
     let digits = text.bytes().take_while(|&byte| byte != b'e').filter(u8::is_ascii_digit).count();
-    // Of two that are equally close, the even one.
+    // Ties go to the even digit.
     let even = format!("{value:.*e}", digits - 1);
     let text = if even.parse() == Ok(value) { even } else { text };
     if value.to_bits() & 1 != 0 || magnitude < HALF_WAY_MIN || !is_half_way(&text, value) {
@@ -210,26 +212,27 @@ fn shortest(value: f64) -> String {
         .unwrap_or(text)
 }
 
-/// Whether a little more or a little less than `text` reads as another float than `value`.
+/// Whether a number just above or below `text` parses to a float other than `value`.
 fn is_half_way(text: &str, value: f64) -> bool {
     let (more, less) = beside(text);
     [more, less].iter().any(|text| text.parse() != Ok(value.abs()))
 }
 
-/// The magnitudes a little more and a little less than that of a number in scientific form.
+/// The magnitudes just above and just below that of a number in scientific notation.
 fn beside(text: &str) -> (String, String) {
     let (mantissa, exponent) = text.split_once('e').expect("scientific form");
     let digits = mantissa.trim_start_matches('-').replace('.', "");
     let exponent: i32 = exponent.parse().expect("an exponent that was printed");
     let scale = exponent - (digits.len() as i32 - 1);
-    // Shortest digits do not end in 0, padded ones may: then less begins one digit earlier.
+    // The shortest digits never end in 0, but padded ones may. The decrement then borrows from an
+    // earlier digit.
     let whole: u64 = digits.parse().expect("at most 18 digits");
     let zeros = "0".repeat(60);
     let nines = "9".repeat(61);
     (format!("{whole}{zeros}1e{}", scale - 61), format!("{}{nines}e{}", whole - 1, scale - 61))
 }
 
-/// C's `%g` with so many digits, of a number in scientific form.
+/// Rewrites a number in scientific notation as C's `%g` would with `digits_max` digits.
 fn write_scientific(text: &str, digits_max: i32, out: &mut String) {
     let (mantissa, exponent) = text.split_once('e').expect("scientific form");
     let exponent: i32 = exponent.parse().expect("an exponent that was printed");

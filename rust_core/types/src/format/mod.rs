@@ -21,7 +21,7 @@ use crate::vector::SearchSettings;
 /// Why writing to a `String` cannot fail.
 pub(crate) const TO_STRING: &str = "a String takes all";
 
-/// What a session's settings say about the form of values.
+/// The session settings that affect the input and output of values.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SessionFormat {
     /// First word of `DateStyle`.
@@ -36,9 +36,10 @@ pub struct SessionFormat {
     pub interval_output: IntervalOutput,
     /// `bytea_output`
     pub bytea_output: BytesOutput,
-    /// The settings of vector searches, which travel with these to wherever a statement runs.
+    /// The vector search settings. They are kept here so that they reach every node that runs the
+    /// statement.
     pub hnsw: SearchSettings,
-    /// What relations are called.
+    /// The catalog view that resolves OIDs to names.
     pub names: Dictionary,
 }
 
@@ -57,7 +58,7 @@ impl Default for SessionFormat {
     }
 }
 
-/// How lengths of time are printed.
+/// How intervals are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IntervalOutput {
     /// `1 year 2 days 03:04:05`
@@ -75,7 +76,7 @@ pub enum IntervalOutput {
 pub enum BytesOutput {
     /// `\\x00ff`
     Hex,
-    /// Letters as they are, all else as `\\377`.
+    /// Printable characters as they are, other bytes as `\\377`.
     Escape,
 }
 
@@ -92,8 +93,7 @@ pub enum DateOutput {
     German,
 }
 
-/// In which order day, month and year are read where the text leaves a choice, and printed in the
-/// styles that have one.
+/// The order of day, month and year in ambiguous input, and in the output styles that depend on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DateOrder {
     /// Month, day, year.
@@ -104,7 +104,7 @@ pub enum DateOrder {
     Ymd,
 }
 
-/// What C's `isspace` calls a blank in the locale `C`.
+/// C's `isspace` in the `C` locale.
 pub(crate) fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\n' | '\u{b}' | '\u{c}' | '\r')
 }

@@ -50,13 +50,13 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
     }
 }
 
-/// Reads a value of `ty`, and fits it into the modifier as an assignment would.
+/// Reads a value of `ty`, and applies the type modifier as an assignment would.
 pub fn read_text(ty: TypeId, typmod: i32, text: &str, cx: &EvalContext) -> Result<Datum> {
     read_literal(ty, typmod, text, cx).map(|(value, _)| value)
 }
 
-/// The same, and whether the text speaks of the present (`now`, `today`): it means something else
-/// at another time.
+/// Like `read_text`, and also returns whether the value can change over time, as `now` and `today`
+/// do.
 pub fn read_literal(
     ty: TypeId,
     typmod: i32,
@@ -105,7 +105,7 @@ pub fn read_literal(
         TypeId::JSONB => Datum::Jsonb(json::parse(text)?.into()),
         _ if ty.is_registered() => {
             let number = registered::read(ty, text, &cx.format.names)?;
-            // A relation or a user's type of that name may be another one at another time.
+            // The name may later refer to a different relation or user-defined type.
             let is_users = ty == TypeId::REGTYPE && number >= FIRST_USER_OID;
             asked.set(asked.get() || ty == TypeId::REGCLASS || is_users);
             Datum::Registered(ty, number)
@@ -169,7 +169,7 @@ fn parse_bool(text: &str) -> Result<bool> {
     Err(invalid_input(TypeId::BOOL, text))
 }
 
-/// Appends a `"char"`: nothing for 0, and what is no letter of ASCII as `\377`.
+/// Appends a `"char"`: nothing for 0, and an octal escape such as `\377` for a byte outside ASCII.
 pub(crate) fn write_char(value: u8, out: &mut String) {
     match value {
         0 => {}
@@ -178,7 +178,7 @@ pub(crate) fn write_char(value: u8, out: &mut String) {
     }
 }
 
-/// A number of 32 bits; a negative one is counted from their end.
+/// Parses an OID. A negative number wraps around to 32 bits.
 fn parse_oid(text: &str) -> Result<u32> {
     let out_of_range = || {
         Error::new(
@@ -196,7 +196,7 @@ fn parse_oid(text: &str) -> Result<u32> {
     u32::try_from(value).or(wrapped).map_err(|_| out_of_range())
 }
 
-/// A whole number; what follows the digit that overflows is not looked at.
+/// Parses an integer. Overflow is reported before any trailing junk.
 fn parse_integer<T: TryFrom<i128>>(text: &str, ty: TypeId) -> Result<T> {
     let rest = text.trim_start_matches(is_space);
     let (negative, digits) = match rest.as_bytes().first() {

@@ -1,8 +1,8 @@
 //! Time zones: the session's, and those named inside a timestamp.
 //!
 //! The rules come from the tz database that is compiled in (crate `jiff`), never from the
-//! machine's. That library ends with year 9999, of either era; beyond, the rules of the last 400
-//! years within repeat, so that every integer is an instant of every zone.
+//! machine's. That library covers only the years -9999 to 9999. Beyond them, the rules of the
+//! nearest 400 years repeat, so that every instant has an offset in every zone.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -14,20 +14,20 @@ use super::is_space;
 const MICROS_PER_SECOND: i64 = 1_000_000;
 /// 2000-01-01 00:00 UTC in seconds since 1970.
 const EPOCH_SECONDS: i64 = 946_684_800;
-/// The Gregorian calendar repeats after so many seconds: 400 years.
+/// The length of the Gregorian calendar's 400-year cycle, in seconds.
 const CYCLE_SECONDS: i64 = 146_097 * 86_400;
 /// A little before the library's last second, at the end of year 9999.
 const LIBRARY_MAX_SECONDS: i64 = 253_402_000_000;
 /// A little after the library's first second, at the beginning of year 9999 before Christ.
 const LIBRARY_MIN_SECONDS: i64 = -377_705_000_000;
-/// How far from UTC a number of hours may set the zone: PostgreSQL's 167:59:59.
+/// The exclusive bound on a zone given in hours. PostgreSQL allows up to 167:59:59.
 const HOURS_MAX: f64 = 168.0;
-/// The same in a POSIX zone, without what is less than an hour.
+/// The largest hour field in a POSIX zone.
 const POSIX_HOURS_MAX: i32 = 167;
 /// The longest POSIX zone, in bytes.
 const POSIX_BYTES_MAX: usize = 255;
 
-/// A zone that a setting names.
+/// A time zone, as a setting names it.
 #[derive(Clone, Debug)]
 pub struct TimeZone {
     name: Arc<str>,
@@ -40,7 +40,7 @@ enum Rules {
     Named(jiff::tz::TimeZone),
 }
 
-/// What a clock on the wall is ahead of UTC, and what people call that.
+/// A UTC offset and its abbreviation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalOffset {
     /// Seconds east of Greenwich.
@@ -89,14 +89,14 @@ impl TimeZone {
         Some(Self { name: Arc::from(text), rules })
     }
 
-    /// Whether its minutes begin with UTC's, as PostgreSQL wants it of a session's zone.
+    /// Whether the offset is a whole number of minutes, as PostgreSQL requires of a session's zone.
     pub fn has_whole_minutes(&self) -> bool {
         self.offset_at(0).seconds % 60 == 0
     }
 
-    /// A zone of the database, in any case.
+    /// Looks a zone up in the tz database, ignoring case.
     pub fn from_name(name: &str) -> Option<Self> {
-        // The library has names for what it does not know, which are not zones.
+        // The library accepts placeholder names for unknown zones; reject them.
         let known = name.starts_with(|c: char| c.is_ascii_alphabetic())
             && !name.eq_ignore_ascii_case("unknown")
             && !name.eq_ignore_ascii_case("etc/unknown");
@@ -105,7 +105,7 @@ impl TimeZone {
         Some(Self { name, rules: Rules::Named(rules) })
     }
 
-    /// So many seconds east of Greenwich, all year.
+    /// A zone with a fixed offset of `seconds` east of Greenwich.
     pub fn fixed(seconds: i32) -> Self {
         let abbreviation = short_offset(seconds);
         let west = if seconds == 0 { "-00".to_owned() } else { short_offset(-seconds) };
@@ -116,7 +116,7 @@ impl TimeZone {
         }
     }
 
-    /// What `SHOW TimeZone` shows.
+    /// The name that `SHOW TimeZone` prints.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -136,8 +136,8 @@ impl TimeZone {
         }
     }
 
-    /// What an abbreviation means at a reading of the wall clock: the offset that the zone has then
-    /// under that name, or the last that it had before, or else the zone's own.
+    /// The offset that an abbreviation means at a local time: the zone's current offset under that
+    /// name, else its last earlier one, else the zone's own offset.
     pub(crate) fn offset_of_abbreviation(&self, abbreviation: &str, local_micros: i64) -> i32 {
         let own = self.offset_of_local(local_micros);
         let Rules::Named(rules) = &self.rules else { return own };
@@ -154,8 +154,8 @@ impl TimeZone {
             .map_or(own, |change| change.offset().seconds())
     }
 
-    /// The offset of a reading of a clock on the wall, in seconds. A reading that was skipped, or
-    /// that came twice, counts as standard time's: the offset before a gap, after a fold.
+    /// The UTC offset of a local time, in seconds. A skipped or repeated local time counts as
+    /// standard time: the offset before a gap, or after a fold.
     pub fn offset_of_local(&self, local_micros: i64) -> i32 {
         let rules = match &self.rules {
             Rules::Fixed { seconds, .. } => return *seconds,
@@ -171,7 +171,8 @@ impl TimeZone {
     }
 }
 
-/// The instant of the library that has the rules of one in microseconds since 2000-01-01 UTC.
+/// Maps microseconds since 2000-01-01 UTC to an instant in the library's range that has the same
+/// rules.
 fn in_library(micros: i64) -> jiff::Timestamp {
     let second = micros.div_euclid(MICROS_PER_SECOND) + EPOCH_SECONDS;
     let inside = if second > LIBRARY_MAX_SECONDS {
@@ -278,7 +279,7 @@ mod tests {
             assert_eq!(zone.offset_at(0).seconds, -west, "{text}");
             assert_eq!(zone.offset_of_local(0), -west, "{text}");
         }
-        // Its name is what other nodes are told.
+        // Other nodes receive the zone by name, so the name must parse back.
         for text in ["167.999", "-0.01", "+05:30", "cet-1cest,m3.5.0,m10.5.0/3"] {
             let zone = TimeZone::from_setting(text).unwrap();
             let again = TimeZone::from_setting(zone.name()).unwrap();

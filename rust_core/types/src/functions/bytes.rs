@@ -10,7 +10,7 @@ use super::like::like;
 use crate::format::{read_escaped, read_hex, write_hex};
 use crate::{Datum, Kernel, format};
 
-/// Characters of a line of base64.
+/// The length of a line of base64.
 const LINE_CHARACTERS: usize = 76;
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
@@ -97,12 +97,12 @@ pub(crate) const BYTEAOVERLAY: Kernel =
 pub(crate) const BYTEAOVERLAY_NO_LEN: Kernel =
     Kernel::scalar(|arguments, _| overlay(arguments, Bytes::of(&arguments[1]).len() as i64));
 
-/// A character a byte, so that a pattern's `_` is one byte.
+/// Maps each byte to one character, so that `_` in a pattern matches one byte.
 fn as_characters(bytes: &[u8]) -> String {
     bytes.iter().map(|&byte| char::from(byte)).collect()
 }
 
-/// The byte at `at`, but within the bytes.
+/// Clamps `at` to an offset within `bytes`.
 fn offset(bytes: &[u8], at: i64) -> usize {
     at.clamp(0, bytes.len() as i64) as usize
 }
@@ -235,7 +235,7 @@ fn read_base64(text: &str) -> Result<Vec<u8>> {
         .with_hint("Input data is missing padding, is truncated, or is otherwise corrupted."))
 }
 
-/// Texts are UTF-8 here, and so is what they are made of.
+/// Checks that `encoding` names UTF-8, the only supported encoding.
 fn utf8(side: &str, encoding: &str) -> Result<()> {
     let word: String = encoding.chars().filter(char::is_ascii_alphanumeric).collect();
     match word.to_ascii_lowercase().as_str() {

@@ -14,7 +14,7 @@ use crate::format::{parse_real, write_char};
 use crate::type_id::{LENGTH_MAX, varchar_typmod};
 use crate::{Datum, Kernel, Numeric};
 
-/// Bytes of the longest `name`.
+/// The maximum length of a `name`, in bytes.
 pub(crate) const NAME_BYTES_MAX: usize = 63;
 
 unary! {
@@ -88,17 +88,18 @@ by_row! {
     BOOL_BPCHAR(Bool) -> Padded = |a| Ok(if a { "true" } else { "false" }.to_owned());
 }
 
-/// `varchar(value, typmod, explicit)`: cut when asked for; otherwise only blanks may go.
+/// `varchar(value, typmod, explicit)`: an explicit cast truncates; otherwise only spaces may be cut
+/// off.
 pub(crate) const VARCHAR: Kernel = Kernel::scalar(|arguments, _| {
     let text = Text::of(&arguments[0]);
     let fitted = fit_varchar(text, Int4::of(&arguments[1]), Bool::of(&arguments[2]))?;
     Ok(if fitted.len() == text.len() { arguments[0].clone() } else { Datum::text(fitted) })
 });
 
-/// `bpchar(value, typmod, explicit)`, which fills up as well.
+/// `bpchar(value, typmod, explicit)`, which also pads.
 pub(crate) const BPCHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let (text, typmod) = (Padded::of(&arguments[0]), Int4::of(&arguments[1]));
-    // Whoever calls it by its name may give what no column has.
+    // A direct call can pass a length that no column could have.
     let length = varchar_typmod(typmod).unwrap_or(0);
     if length > LENGTH_MAX as usize {
         return Err(too_large());
@@ -109,7 +110,8 @@ pub(crate) const BPCHAR: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Padded(fitted.into()))
 });
 
-/// The text as a column of `character(n)` holds it. 22001 when too long, unless `explicit`.
+/// Pads or truncates to `character(n)`. Fails with 22001 if the text is too long, unless
+/// `explicit`.
 pub(crate) fn fit_bpchar(text: &str, typmod: i32, explicit: bool) -> Result<Cow<'_, str>> {
     let Some(length) = varchar_typmod(typmod) else { return Ok(text.into()) };
     let Some((cut, _)) = text.char_indices().nth(length) else {
@@ -139,7 +141,7 @@ fn shown_char(value: u8) -> String {
     out
 }
 
-/// The text as a column of `varchar(n)` holds it. 22001 when too long, unless `explicit`.
+/// Truncates to `varchar(n)`. Fails with 22001 if the text is too long, unless `explicit`.
 pub(crate) fn fit_varchar(text: &str, typmod: i32, explicit: bool) -> Result<&str> {
     let Some(length_max) = varchar_typmod(typmod) else { return Ok(text) };
     let Some((cut, _)) = text.char_indices().nth(length_max) else { return Ok(text) };
@@ -149,7 +151,7 @@ pub(crate) fn fit_varchar(text: &str, typmod: i32, explicit: bool) -> Result<&st
     Ok(&text[..cut])
 }
 
-/// As much of a text as a `name` holds.
+/// Truncates a text to the length of a `name`.
 pub(crate) fn truncate_name(text: &str) -> &str {
     let mut end = text.len().min(NAME_BYTES_MAX);
     while !text.is_char_boundary(end) {
@@ -158,7 +160,7 @@ pub(crate) fn truncate_name(text: &str) -> &str {
     &text[..end]
 }
 
-/// A float8 as a float4. 22003 when it is too large, or too small to be told from 0.
+/// Narrows a float8 to a float4. Fails with 22003 on overflow or underflow.
 fn narrow(value: f64) -> Result<f32> {
     let narrow = value as f32;
     let what = match narrow {

@@ -70,7 +70,7 @@ six!(by_row: Timestamp, Date, |a, b| compare_date_timestamp(b, a).reverse(),
      TIMESTAMP_LE_DATE TIMESTAMP_GT_DATE TIMESTAMP_GE_DATE);
 
 binary! {
-    // Equality of texts looks at lengths first, so it is not made of the order.
+    // Text equality compares lengths first, so it is not derived from the ordering.
     TEXTEQ(Text, Text) -> Bool = |a, b| Ok(a == b);
     TEXTNE(Text, Text) -> Bool = |a, b| Ok(a != b);
     TEXT_LT(Text, Text) -> Bool = |a, b| Ok(a.as_bytes() < b.as_bytes());
@@ -86,7 +86,7 @@ pub(crate) const NAMELE: Kernel = TEXT_LE;
 pub(crate) const NAMEGT: Kernel = TEXT_GT;
 pub(crate) const NAMEGE: Kernel = TEXT_GE;
 
-/// A date or a timestamp beside an instant is read in the session's zone.
+/// Compares a date or timestamp with a `timestamptz`, interpreting it in the session's zone.
 macro_rules! local_and_instant {
     ($kind:ident, $compare:ident: $($forward:ident $backward:ident $test:ident;)+) => { $(
         pub(crate) const $forward: Kernel = Kernel::vector(

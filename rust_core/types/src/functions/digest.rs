@@ -20,7 +20,7 @@ pub(crate) enum Algorithm {
 }
 
 impl Algorithm {
-    /// The one of a name in lower case, as OpenSSL spells it.
+    /// The algorithm with this lower-case name, as OpenSSL spells it.
     pub fn named(name: &str) -> Option<Self> {
         Some(match name {
             "md5" => Self::Md5,
@@ -37,7 +37,7 @@ impl Algorithm {
         if matches!(self, Self::Sha384 | Self::Sha512) { 128 } else { 64 }
     }
 
-    /// The digest of some byte strings, one after the other.
+    /// The digest of the concatenation of `parts`.
     pub fn digest(self, parts: &[&[u8]]) -> Vec<u8> {
         fn of<D: Digest>(parts: &[&[u8]]) -> Vec<u8> {
             parts.iter().fold(D::new(), D::chain_update).finalize().to_vec()

@@ -6,8 +6,8 @@ use super::division_by_zero;
 use super::lanes::{Float4, Float8, Kind, binary, by_row, unary};
 use crate::{Datum, Kernel};
 
-/// The four operations of two floats, computed in the wider type; a result of two float4 is rounded
-/// to one before it is looked at.
+/// Defines the four arithmetic operators of two float types, computed in the wider one. A result of
+/// two float4 is rounded to float4 before the range check.
 macro_rules! four {
     ($form:ident: $a:ident, $b:ident => $r:ident($native:ty), $plus:ident $minus:ident $times:ident $divided:ident) => {
         $form! {
@@ -87,7 +87,7 @@ by_row! {
 
 pub(crate) const DPI: Kernel = Kernel::scalar(|_, _| Ok(Datum::Float8(std::f64::consts::PI)));
 
-/// As PostgreSQL writes it.
+/// PostgreSQL's constant, digit for digit.
 const RADIANS_PER_DEGREE: f64 = 0.017_453_292_519_943_295;
 
 fn logarithm(value: f64) -> Result<()> {

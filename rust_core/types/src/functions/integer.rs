@@ -1,4 +1,4 @@
-//! Arithmetic of whole numbers: overflow is 22003, never a wrap.
+//! Integer arithmetic. Overflow raises 22003 and never wraps.
 
 use super::lanes::{Int2, Int4, Int8, Kind, binary, by_row, unary};
 use super::{division_by_zero, out_of_range};
@@ -39,11 +39,11 @@ four!(Int8, Int2 => Int8(i64, INT8), INT82PL INT82MI INT82MUL INT82DIV);
 four!(Int4, Int8 => Int8(i64, INT8), INT48PL INT48MI INT48MUL INT48DIV);
 four!(Int8, Int4 => Int8(i64, INT8), INT84PL INT84MI INT84MUL INT84DIV);
 
-/// Remainder and the signs of one type.
+/// Defines remainder, negation, unary plus and `abs` for one type.
 macro_rules! one_type {
     ($kind:ident, $name:ident, $rest:ident $minus:ident $plus:ident $abs:ident) => {
         binary! {
-            // The remainder of the least by -1 is 0, though the quotient does not fit.
+            // The minimum value modulo -1 is 0, although the quotient overflows.
             $rest($kind, $kind) -> $kind = |a, b| match b {
                 0 => Err(division_by_zero()),
                 _ => Ok(a.wrapping_rem(b)),
@@ -61,7 +61,7 @@ one_type!(Int2, INT2, INT2MOD INT2UM INT2UP INT2ABS);
 one_type!(Int4, INT4, INT4MOD INT4UM INT4UP INT4ABS);
 one_type!(Int8, INT8, INT8MOD INT8UM INT8UP INT8ABS);
 
-/// Bits of one type. A shift counts modulo the width that a processor shifts by.
+/// Defines the bitwise operators of one type. Shift counts wrap at the processor's shift width.
 macro_rules! bits {
     ($kind:ident($native:ty, $wide:ty), $and:ident $or:ident $xor:ident $not:ident $left:ident $right:ident) => {
         by_row! {

@@ -13,19 +13,20 @@ use crate::{
     Argument, Column, Datum, Interval, Meter, Nulls, Numeric, Selection, TextVector, TypeId, Values,
 };
 
-/// A type as kernels see it: how to read it from a datum or a lane, and how to make columns of it.
+/// A type as kernels see it: how to read it from a datum or a lane, and how to build a column of
+/// it.
 pub(crate) trait Kind {
-    /// A value that is read.
+    /// A borrowed input value.
     type Ref<'a>: Copy;
-    /// Many of them.
+    /// A borrowed vector of input values.
     type Lane<'a>: Copy;
-    /// A value that is made.
+    /// An owned result value.
     type Owned;
-    /// Many that are made.
+    /// A vector of result values.
     type Made;
 
     const TYPE: TypeId;
-    /// Whether values have sizes of their own, which a meter wants to know.
+    /// Whether values vary in size, so that the meter must count their bytes.
     const VARIES: bool = false;
 
     fn of(datum: &Datum) -> Self::Ref<'_>;
@@ -34,7 +35,7 @@ pub(crate) trait Kind {
     fn datum(value: Self::Owned) -> Datum;
     fn made(rows: usize) -> Self::Made;
     fn put(made: &mut Self::Made, value: Self::Owned);
-    /// Adds what stands in rows that do not count, until there are so many.
+    /// Appends placeholder values for skipped rows, until the length is `rows`.
     fn pad(made: &mut Self::Made, rows: usize);
     fn values(made: Self::Made) -> Values;
     fn bytes(_value: &Self::Owned) -> usize {
@@ -116,7 +117,7 @@ native!(
     Oid(Oid, u32, OID, Registered)
 );
 
-/// Types whose values are read where they lie.
+/// Defines kinds whose values are read by reference.
 macro_rules! lent {
     ($($kind:ident($variant:ident, $owned:ty, $type:ident, $bytes:expr)),+) => { $(
         pub(crate) struct $kind;
@@ -182,7 +183,7 @@ lent!(
     Vector(Vector, Arc<[f32]>, VECTOR, |vector: &Arc<[f32]>| vector.len() * 4)
 );
 
-/// Types whose values are texts.
+/// Defines kinds whose values are text.
 macro_rules! texts {
     ($($kind:ident($variant:ident, $type:ident)),+) => { $(
         pub(crate) struct $kind;
@@ -342,8 +343,8 @@ fn all_null<R: Kind>(selection: Selection<'_>) -> Column {
     Column::from_parts(R::TYPE, R::values(made), Nulls::all(rows))
 }
 
-/// Defines kernels of one argument: `NAME(Kind) -> Kind = |a| expression;`, or `|a, meter|` where
-/// it costs more than a look at the argument.
+/// Defines kernels of one argument: `NAME(Kind) -> Kind = |a| expression;`, or `|a, meter|` if the
+/// work can exceed one pass over the argument.
 macro_rules! unary {
     ($($name:ident($a:ident) -> $r:ident = |$x:ident $(, $meter:ident)?| $body:expr;)+) => { $(
         pub(crate) const $name: $crate::Kernel = {
@@ -398,8 +399,8 @@ macro_rules! binary {
     )+ };
 }
 
-/// Defines kernels of one or two arguments that are evaluated row by row, as all are whose types or
-/// uses are rare: a form for batches takes the compiler a second for every ten.
+/// Defines kernels of one or two arguments that are evaluated row by row. Rare types and functions
+/// use this, because every ten batch kernels add a second of compile time.
 macro_rules! by_row {
     ($($name:ident($a:ident $(, $b:ident)?) -> $r:ident =
        |$x:ident $(, $y:ident)? $(; $meter:ident)?| $body:expr;)+) => { $(

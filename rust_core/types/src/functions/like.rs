@@ -50,7 +50,8 @@ fn scalar(arguments: &[Datum], negated: bool, cx: &EvalContext) -> Result<Datum>
     Ok(Datum::Bool(like(text, pattern, &cx.meter)? != negated))
 }
 
-/// A constant pattern of a common shape becomes a search of the standard library.
+/// Evaluates LIKE for a batch. A constant pattern of a common shape becomes a standard-library
+/// search.
 fn like_column(
     arguments: &[Argument<'_>],
     selection: Selection<'_>,
@@ -108,19 +109,19 @@ impl<'a> Shape<'a> {
     }
 }
 
-/// Whether `text` matches `pattern`. 22025 when matching gets to a backslash at the end.
+/// Whether `text` matches `pattern`. Fails with 22025 if matching reaches a trailing backslash.
 ///
-/// What goes back is told to the meter: two texts of n and m characters may take n * m steps.
+/// Backtracking is charged to the meter, since texts of n and m characters may take n * m steps.
 pub fn like(text: &str, pattern: &str, meter: &Meter) -> Result<bool> {
     let (text, pattern) = (text.as_bytes(), pattern.as_bytes());
     let (mut t, mut p) = (0, 0);
-    // Where the last % was: what follows it in the pattern, and how far it reaches in the text.
+    // The last %: the pattern position after it, and the text position that it has consumed up to.
     let mut star: Option<(usize, usize)> = None;
     let mut pace = meter.pace();
     while t < text.len() {
         let matched = match pattern.get(p) {
             Some(b'%') => {
-                // A run of both: so many characters, then any text.
+                // A run of % and _ matches one character per _, then any text.
                 while let Some(wildcard @ (b'%' | b'_')) = pattern.get(p) {
                     if *wildcard == b'_' {
                         if t == text.len() {
@@ -168,7 +169,7 @@ pub fn like(text: &str, pattern: &str, meter: &Meter) -> Result<bool> {
     Ok(pattern[p..].iter().all(|&byte| byte == b'%'))
 }
 
-/// Where the character behind the one at `at` begins.
+/// The offset of the character after the one at `at`.
 fn next_char(text: &[u8], at: usize) -> usize {
     let continued = text[at + 1..].iter().take_while(|&&byte| byte & 0xC0 == 0x80).count();
     at + 1 + continued
@@ -178,7 +179,7 @@ fn ends_with_escape() -> Error {
     Error::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "LIKE pattern must not end with escape character")
 }
 
-/// The pattern with another escape character, or none, written with backslashes.
+/// Rewrites a pattern with a custom escape character, or none, to use backslashes.
 fn with_backslashes(pattern: &str, escape: &str) -> Result<String> {
     let mut characters = escape.chars();
     let escape = characters.next();

@@ -1,8 +1,8 @@
 //! The implementations of procedures, with one file per subject. Kernels are named after
 //! PostgreSQL's `prosrc`, in capitals.
 //!
-//! A function here is written once, over values (`fn(a, b) -> Result<r>`); `lanes` makes both its
-//! scalar and its batch form. The table that names them is `catalog::procedures`.
+//! Each function is written once, over values (`fn(a, b) -> Result<r>`), and `lanes` derives its
+//! scalar and batch forms. `catalog::procedures` lists them.
 
 pub(crate) mod arrays;
 pub(crate) mod bytes;

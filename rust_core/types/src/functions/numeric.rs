@@ -1,4 +1,4 @@
-//! Arithmetic of numeric: `crate::numeric` under PostgreSQL's names.
+//! Kernels of `numeric`: `crate::numeric` under PostgreSQL's function names.
 
 use std::cmp::Ordering;
 
@@ -49,7 +49,7 @@ by_row! {
     NUMERIC_FAC(Int8) -> Decimal = |n; meter| factorial(n, meter);
 }
 
-/// The scale without zeros at the end; NULL for what is not finite.
+/// The scale without trailing zeros; NULL for NaN and the infinities.
 pub(crate) const NUMERIC_MIN_SCALE: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Decimal::of(&arguments[0]).min_scale().map_or(Datum::Null, Datum::Int4))
 });

@@ -17,16 +17,16 @@ pub(crate) const PG_NOTIFY: Kernel = Kernel::scalar(|args, cx| {
     cx.draws.sequences.notify(Notification::new(text(0), text(1))?)?;
     Ok(Datum::text(""))
 });
-/// Of a sequence that is named by its OID.
+/// `nextval(regclass)`
 pub(crate) const NEXTVAL: Kernel = Kernel::scalar(|args, cx| match args {
     [Datum::Registered(_, sequence)] => cx.draws.sequences.next_value(*sequence).map(Datum::Int8),
     other => unreachable!("nextval of {other:?}"),
 });
-/// `currval` and `lastval`, where no session has answered before.
+/// The fallback for `currval` and `lastval` if the session has not rewritten the call.
 pub(crate) const CURRVAL: Kernel =
     Kernel::scalar(|_, _| Err(Error::unsupported("the current value of a sequence in this place")));
-/// What these two become: a sequence, or none for any; the value that the session knows, or NULL; why
-/// there is none, if there is none.
+/// The rewritten form of `currval` and `lastval`. Arguments: the sequence (NULL for any), the
+/// session's last value or NULL, and the error message to use if there is no value.
 pub(crate) const DRAWN: Kernel = Kernel::scalar(|args, cx| {
     let [sequence, known, Datum::Text(why)] = args else {
         unreachable!("the last value of {args:?}")
@@ -41,7 +41,7 @@ pub(crate) const DRAWN: Kernel = Kernel::scalar(|args, cx| {
         (None, known) => Ok(known.clone()),
     }
 });
-/// `setval(sequence, value)`, and whether that counts as given out. Who runs the statement sets it.
+/// `setval(sequence, value[, is_called])`. The caller that runs the statement applies the change.
 pub(crate) const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
     [Datum::Registered(_, oid), Datum::Int8(value), rest @ ..] => {
         let SequenceBounds { name, min, max } = sequences::bounds(cx, *oid)?;
@@ -57,7 +57,7 @@ pub(crate) const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
     }
     other => unreachable!("setval of {other:?}"),
 });
-/// What a sequence shows where it stands as a relation.
+/// The columns `last_value` and `is_called` of a sequence that is read as a relation.
 pub(crate) const LAST_VALUE: Kernel =
     Kernel::scalar(|args, cx| Ok(Datum::Int8(state(args, cx)?.0)));
 pub(crate) const IS_CALLED: Kernel = Kernel::scalar(|args, cx| Ok(Datum::Bool(state(args, cx)?.1)));
@@ -69,7 +69,7 @@ fn state(args: &[Datum], cx: &EvalContext) -> Result<(i64, bool)> {
     }
 }
 
-/// A number in 0..1, of as many bits as a float of that size has.
+/// `random()`: a number in 0..1 with 53 random bits.
 pub(crate) const DRANDOM: Kernel = Kernel::scalar(|_, cx| {
     Ok(Datum::Float8((cx.draws.next_u64() >> 11) as f64 / (1_u64 << 53) as f64))
 });

@@ -5,13 +5,13 @@ use phantom_base::{Error, Result, sqlstate};
 use super::lanes::{Int4, Kind, Text, binary, unary};
 use crate::{Datum, EvalContext, Kernel, format};
 
-/// Bytes of the longest text that PostgreSQL makes: a gigabyte and its header.
+/// PostgreSQL's maximum text length in bytes: a gigabyte, including the header.
 const TEXT_BYTES_MAX: usize = (1 << 30) - 1;
-/// Bytes of the longest character.
+/// The maximum length of a UTF-8 character, in bytes.
 const CHARACTER_BYTES_MAX: usize = 4;
-/// Bytes of a set of characters in which each is looked for from the start.
+/// Character sets of up to this many bytes are searched linearly.
 const SHORT_SET_BYTES: usize = 32;
-/// What it costs to find one more place, in steps.
+/// The cost of finding one match, in steps.
 const MATCH_STEPS: usize = 8;
 
 unary! {
@@ -34,7 +34,7 @@ binary! {
     LTRIM(Text, Text) -> Text = |text, set| Ok(trim(text, set, true, false).to_owned());
     RTRIM(Text, Text) -> Text = |text, set| Ok(trim(text, set, false, true).to_owned());
     TEXT_LEFT(Text, Int4) -> Text = |text, n| Ok(text[..left_end(text, n)].to_owned());
-    // The right n are what the left -n leave out.
+    // The rightmost n characters are those that left(text, -n) omits.
     TEXT_RIGHT(Text, Int4) -> Text = |text, n| Ok(text[right_start(text, n)..].to_owned());
     TEXT_SUBSTR_NO_LEN(Text, Int4) -> Text = |text, start| {
         Ok(text[offset(text, i64::from(start) - 1)..].to_owned())
@@ -71,7 +71,7 @@ pub(crate) const REPLACE_TEXT: Kernel = Kernel::scalar(|arguments, cx| {
         pace.step(MATCH_STEPS)?;
         bytes = bytes - from.len() + to.len();
     }
-    // What a text is after all replacements is known before the first is made.
+    // Check the result's size before making any replacement.
     cx.meter.afford(bytes)?;
     let (mut out, mut end) = (String::with_capacity(bytes), 0);
     for (start, _) in text.match_indices(from) {
@@ -104,7 +104,7 @@ pub(crate) const TEXT_CONCAT: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::text(&out))
 });
 
-/// Lower case, character for character, as ctype `C.UTF-8` has it.
+/// Converts to lower case, character by character, as ctype `C.UTF-8` does.
 pub fn lower(text: &str) -> String {
     if text.is_ascii() {
         return text.to_ascii_lowercase();
@@ -112,7 +112,7 @@ pub fn lower(text: &str) -> String {
     text.chars().map(|c| simple(c, c.to_lowercase())).collect()
 }
 
-/// Upper case, character for character, as ctype `C.UTF-8` has it.
+/// Converts to upper case, character by character, as ctype `C.UTF-8` does.
 pub fn upper(text: &str) -> String {
     if text.is_ascii() {
         return text.to_ascii_uppercase();
@@ -120,8 +120,8 @@ pub fn upper(text: &str) -> String {
     text.chars().map(|c| simple(c, c.to_uppercase())).collect()
 }
 
-/// The simple mapping of a letter, given its full one: where that is longer there is none, but for
-/// a Turkish letter and Greek ones with iota.
+/// The simple case mapping of `c`, given its full mapping. If that has several characters, `c` is
+/// unchanged, except for one Turkish letter and the Greek letters with iota.
 fn simple(c: char, mut mapped: impl Iterator<Item = char>) -> char {
     match (mapped.next(), mapped.next()) {
         (Some(one), None) => one,
@@ -142,7 +142,7 @@ fn length(text: &str) -> usize {
     text.chars().count()
 }
 
-/// Where the character after `count` begins, in bytes; the end if there is none.
+/// The byte offset after `count` characters, or the end of a shorter text.
 fn offset(text: &str, count: i64) -> usize {
     let Ok(count) = usize::try_from(count) else { return 0 };
     if text.is_ascii() {
@@ -160,7 +160,7 @@ fn left_end(text: &str, n: i32) -> usize {
 /// Where the last n characters begin; negative n leaves out the first -n.
 fn right_start(text: &str, n: i32) -> usize {
     match n {
-        // The least integer has no opposite, and PostgreSQL leaves nothing out.
+        // The minimum integer cannot be negated, and PostgreSQL then returns the whole text.
         i32::MIN => 0,
         _ if n < 0 => offset(text, -i64::from(n)),
         _ => offset(text, length(text) as i64 - i64::from(n)),
@@ -185,7 +185,7 @@ fn split_part<'a>(text: &'a str, separator: &str, field: i32) -> Result<&'a str>
     let found = if field > 0 {
         text.split(separator).nth(nth)
     } else {
-        // From the end of the list of fields, which is cut from the beginning: `aaa` by `aa`.
+        // Count from the end, but split from the start: it matters for `aaa` split by `aa`.
         let count = text.split(separator).count();
         count.checked_sub(nth + 1).and_then(|nth| text.split(separator).nth(nth))
     };

@@ -4,18 +4,18 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::{Json, Members, View, array, index, object};
 
-/// What becomes of the place at the end of a path.
+/// The change to make at the end of a path.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Change<'a> {
-    /// It gets this value, and is made if wanted.
+    /// Sets the value, creating a missing one if the flag is true.
     Set(Json<'a>, bool),
-    /// This value is put before it, or behind it.
+    /// Inserts the value before the element, or after it if the flag is true.
     Insert(Json<'a>, bool),
-    /// It goes.
+    /// Removes the value.
     Remove,
 }
 
-/// Changes what a path leads to; the path is not empty.
+/// Applies a change at `path`, which must not be empty.
 pub(crate) fn change(whole: Json<'_>, path: &[&str], change: Change<'_>) -> Result<Vec<u8>> {
     let is_empty = matches!(whole.view(), View::Array(items) if items.len() == 0);
     if is_empty && matches!(change, Change::Remove | Change::Set(_, false)) {
@@ -41,7 +41,7 @@ fn at_step(
             };
             let count = items.len() as i64;
             let number = i64::from(number);
-            // Before the first and behind the last an element may be made.
+            // An index out of range can create an element at the start or the end.
             let at = if number < 0 { count + number } else { number };
             let mut elements: Vec<Vec<u8>> =
                 items.iter().map(|item| item.bytes().to_vec()).collect();
@@ -107,7 +107,7 @@ fn no_scalar(whole: Json<'_>, what: &str) -> Result<()> {
     Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot {what} scalar")))
 }
 
-/// `jsonb - names`: without the members of these names, or the texts that are equal to one.
+/// `jsonb - text[]`: removes the members with these keys, or the equal strings from an array.
 pub(crate) fn without(whole: Json<'_>, names: &[&str]) -> Result<Vec<u8>> {
     no_scalar(whole, "delete from")?;
     Ok(match whole.view() {
@@ -143,7 +143,7 @@ pub(crate) fn without_path(whole: Json<'_>, path: &[&str]) -> Result<Vec<u8>> {
     if path.is_empty() { Ok(whole.bytes().to_vec()) } else { change(whole, path, Change::Remove) }
 }
 
-/// Without the members of objects that are null, at any depth.
+/// `jsonb_strip_nulls`: removes object members that are null, at any depth.
 pub(crate) fn without_nulls(whole: Json<'_>) -> Vec<u8> {
     match whole.view() {
         View::Object(members) => {

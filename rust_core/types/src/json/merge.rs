@@ -5,8 +5,8 @@ use phantom_base::Result;
 use super::{Json, View, array, object};
 use crate::Meter;
 
-/// Whether all of `part` is in `whole`, at the same place. Elements of arrays may stand anywhere, and
-/// an array contains a value that is one of its elements.
+/// Whether `whole` contains `part` structurally. Array elements match in any order, and an array
+/// contains a scalar that is one of its elements.
 pub(crate) fn contains(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
     match (whole.view(), part.view()) {
         (View::Array(items), _) if part.is_scalar() => is_among(items.iter(), part, meter),
@@ -55,8 +55,8 @@ fn within(whole: Json<'_>, part: Json<'_>, meter: &Meter) -> Result<bool> {
     }
 }
 
-/// The members of both objects, or the elements of both arrays; what is no array counts as its only
-/// element.
+/// Merges two objects, or concatenates two arrays. Otherwise, a non-array counts as a one-element
+/// array.
 pub(crate) fn concat(left: Json<'_>, right: Json<'_>) -> Vec<u8> {
     if let (View::Object(left), View::Object(right)) = (left.view(), right.view()) {
         let members = left.iter().chain(right.iter());

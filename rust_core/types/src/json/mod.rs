@@ -1,4 +1,4 @@
-//! JSON as values: `json` keeps its text, `jsonb` is a tree in one piece of bytes.
+//! JSON values: `json` keeps its text, and `jsonb` is a tree encoded in one byte string.
 //!
 //! ```text
 //! value    0 null | 1 false | 2 true | 3 text | 4 number, as rows hold a numeric
@@ -34,14 +34,14 @@ const NUMBER: u8 = 4;
 const ARRAY: u8 = 5;
 const OBJECT: u8 = 6;
 
-/// How deep arrays and objects may stand in each other: who reads them recurses.
+/// The maximum nesting depth of arrays and objects, since readers recurse.
 pub(crate) const DEPTH_MAX: usize = 1_000;
 
 /// A `jsonb`, or a part of one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Json<'a>(&'a [u8]);
 
-/// What a value is.
+/// The decoded top level of a value.
 #[derive(Clone, Debug)]
 pub(crate) enum View<'a> {
     Null,
@@ -83,7 +83,7 @@ impl<'a> Items<'a> {
         self.bytes.get(start..number(self.ends, at)).expect(WHOLE)
     }
 
-    /// An element, from the end where the number is negative.
+    /// The element at index `at`. A negative index counts from the end.
     pub fn get(self, at: i64) -> Option<Json<'a>> {
         let at = usize::try_from(if at < 0 { at + self.len() as i64 } else { at }).ok()?;
         (at < self.len()).then(|| Json(self.at(at)))
@@ -107,7 +107,7 @@ impl<'a> Members<'a> {
         (0..self.len()).map(move |at| (self.name(at), Json(self.values.at(at))))
     }
 
-    /// The value of a name.
+    /// The value of the member with this key.
     pub fn get(self, name: &str) -> Option<Json<'a>> {
         let (mut from, mut to) = (0, self.len());
         while from < to {
@@ -128,7 +128,7 @@ fn name_order(a: &str, b: &str) -> Ordering {
 }
 
 impl<'a> Json<'a> {
-    /// Bytes that were made here, or checked.
+    /// Wraps bytes that this module has encoded or validated.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
@@ -184,7 +184,7 @@ impl<'a> Json<'a> {
         !matches!(self.0.first(), Some(&(ARRAY | OBJECT)))
     }
 
-    /// A member by its name, or an element by its number.
+    /// Follows one path step: an object's key or an array's index.
     pub fn step(self, name: &str) -> Option<Self> {
         match self.view() {
             View::Object(members) => members.get(name),
@@ -228,12 +228,12 @@ fn first_difference(mut orders: impl Iterator<Item = Ordering>) -> Ordering {
     orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
 }
 
-/// A step of a path as the number of an element.
+/// Parses a path step as an array index.
 pub(crate) fn index(step: &str) -> Option<i32> {
     step.trim_start().parse().ok()
 }
 
-/// A value of no parts.
+/// Encodes a scalar.
 pub(crate) fn scalar(value: &View<'_>) -> Vec<u8> {
     match value {
         View::Null => vec![NULL],
@@ -259,7 +259,7 @@ pub(crate) fn array<T: AsRef<[u8]>>(elements: &[T]) -> Vec<u8> {
     out
 }
 
-/// An object of these members; of those with one name the last counts.
+/// Encodes an object. Of duplicate keys, the last wins.
 pub(crate) fn object<N: AsRef<str>, T: AsRef<[u8]>>(mut members: Vec<(N, T)>) -> Vec<u8> {
     members.reverse();
     members.sort_by(|(a, _), (b, _)| name_order(a.as_ref(), b.as_ref()));
@@ -281,12 +281,12 @@ fn write_ends(lengths: impl Iterator<Item = usize>, out: &mut Vec<u8>) {
     let mut end = 0;
     for length in lengths {
         end += length;
-        // Values are far below 4 GiB: a row, a message and a text are.
+        // Values are far below 4 GiB, because rows, messages and texts are.
         out.extend_from_slice(&(end as u32).to_le_bytes());
     }
 }
 
-/// Whether bytes from a row are a value, in all of their parts.
+/// Whether stored bytes are a well-formed value, at every depth.
 pub(crate) fn is_whole(bytes: &[u8], depth: usize) -> bool {
     let Some((tag, rest)) = bytes.split_first() else { return false };
     match *tag {

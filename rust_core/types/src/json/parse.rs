@@ -1,12 +1,12 @@
-//! JSON's grammar (RFC 8259), for both types: `json` is checked and keeps its text, `jsonb` is made of
-//! it. Errors are PostgreSQL's.
+//! The JSON parser (RFC 8259). It validates `json`, which keeps its text, and encodes `jsonb`.
+//! Errors are PostgreSQL's.
 
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{DEPTH_MAX, View, array, object, scalar, too_deep};
 use crate::Numeric;
 
-/// One word of a text.
+/// A JSON token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Token<'a> {
     End,
@@ -20,19 +20,20 @@ pub(crate) enum Token<'a> {
     False,
 }
 
-/// The words of a text, one after the other.
+/// The tokenizer.
 pub(crate) struct Tokens<'a> {
     text: &'a str,
-    /// Where the next word may begin.
+    /// The offset at which scanning continues.
     at: usize,
-    /// Where the word that was read last begins.
+    /// The offset of the last token.
     start: usize,
 }
 
-/// Makes a `jsonb` of a text.
+/// Parses a text into `jsonb`.
 ///
 /// # Errors
-/// `22P02` for what is no JSON, `22P05` for characters that no text has, `54001` where it is too deep.
+/// `22P02` for invalid JSON, `22P05` for characters that `text` cannot hold, `54001` if it nests
+/// too deeply.
 pub(crate) fn parse(text: &str) -> Result<Vec<u8>> {
     let mut tokens = Tokens::new(text);
     let first = tokens.next()?;
@@ -44,7 +45,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<u8>> {
 /// Checks a `json`.
 ///
 /// # Errors
-/// As `parse`, but for what a `json` may say and no text can hold.
+/// As `parse`, except that escapes which `text` cannot hold are allowed.
 pub(crate) fn check(text: &str) -> Result<()> {
     let mut tokens = Tokens::new(text);
     let first = tokens.next()?;
@@ -61,15 +62,15 @@ impl<'a> Tokens<'a> {
         Self { text, at: 0, start: 0 }
     }
 
-    /// Where the word that was read last begins, and where it ends.
+    /// The start and end offsets of the last token.
     pub fn place(&self) -> (usize, usize) {
         (self.start, self.at)
     }
 
-    /// The next word.
+    /// The next token.
     ///
     /// # Errors
-    /// `22P02` for what is none.
+    /// `22P02` for an invalid token.
     pub fn next(&mut self) -> Result<Token<'a>> {
         let bytes = self.text.as_bytes();
         while bytes.get(self.at).is_some_and(|byte| is_space(*byte)) {
@@ -100,7 +101,7 @@ impl<'a> Tokens<'a> {
         &self.text[self.start..self.at]
     }
 
-    /// Goes to the end of letters, digits and the like, but over one character at least.
+    /// Advances past a run of identifier characters, and by at least one character.
     fn word(&mut self) {
         let is_of_word = |c: char| c.is_ascii_alphanumeric() || c == '_' || !c.is_ascii();
         let rest = &self.text[self.at..];
@@ -169,7 +170,7 @@ impl<'a> Tokens<'a> {
             at += exponent;
         }
         self.at = at;
-        // Letters behind a number are of the same word.
+        // Letters directly after a number belong to the same, invalid token.
         let rest = &self.text[at..];
         if rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_' || !c.is_ascii()) {
             self.word();
@@ -182,7 +183,7 @@ impl<'a> Tokens<'a> {
         wrong(format!("Token \"{}\" is invalid.", self.last()))
     }
 
-    /// Something else than what may stand where the last word does.
+    /// The error for an unexpected token.
     fn expected(&self, what: &str, found: Token<'_>) -> Error {
         if found == Token::End {
             return wrong("The input string ended unexpectedly.");
@@ -197,7 +198,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// Reads the value that begins with a word; its bytes, where they are wanted.
+    /// Parses the value that starts with `first`. Returns its encoding if `wanted`.
     pub fn value(&mut self, first: Token<'a>, depth: usize, wanted: bool) -> Result<Vec<u8>> {
         if depth > DEPTH_MAX {
             return Err(too_deep());
@@ -262,10 +263,10 @@ impl<'a> Tokens<'a> {
     }
 }
 
-/// What a text in quotation marks says.
+/// Decodes the escapes of a quoted string.
 ///
 /// # Errors
-/// `22P05` for NUL, `22P02` for halves of characters.
+/// `22P05` for NUL, `22P02` for an unpaired surrogate.
 pub(crate) fn unquoted(quoted: &str) -> Result<String> {
     let inner = &quoted[1..quoted.len() - 1];
     let mut out = String::with_capacity(inner.len());

@@ -29,12 +29,12 @@ pub(crate) fn write_text(json: Json<'_>, out: &mut String) {
     write(json, None, out);
 }
 
-/// Appends a value with a line for each part.
+/// Appends a value indented over several lines, as `jsonb_pretty` does.
 pub(crate) fn write_pretty(json: Json<'_>, out: &mut String) {
     write(json, Some(0), out);
 }
 
-/// `indent` is how many containers there are around a value that has a line for each part.
+/// `indent` is the nesting depth for pretty output, or `None` for a single line.
 fn write(json: Json<'_>, indent: Option<usize>, out: &mut String) {
     let line = |indent: Option<usize>, is_first: bool, out: &mut String| match indent {
         Some(depth) => {

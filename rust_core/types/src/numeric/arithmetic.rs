@@ -6,13 +6,13 @@ use super::big::{Big, GROUP};
 use super::{Numeric, POWERS_OF_TEN, Parts, SCALE_MAX, align, division_by_zero};
 use crate::Meter;
 
-/// Digits that a quotient shows at least, counted from its first.
+/// The minimum number of significant digits in a quotient.
 pub(super) const SIGNIFICANT_DIGITS_MIN: i64 = 16;
-/// Digits after the point that a quotient, root or power shows at most.
+/// The maximum display scale of a quotient, root or power.
 pub(super) const DISPLAY_SCALE_MAX: i64 = 1000;
 
 impl Numeric {
-    /// `self + other`; 22003 when too long.
+    /// `self + other`; fails with 22003 when too long.
     #[inline]
     pub fn add(&self, other: &Self) -> Result<Self> {
         match self.aligned_small(other) {
@@ -46,7 +46,7 @@ impl Numeric {
         }
     }
 
-    /// `self - other`; 22003 when too long.
+    /// `self - other`; fails with 22003 when too long.
     #[inline]
     pub fn subtract(&self, other: &Self) -> Result<Self> {
         match self.aligned_small(other) {
@@ -55,12 +55,12 @@ impl Numeric {
         }
     }
 
-    /// `self * other`; 22003 when too long.
+    /// `self * other`; fails with 22003 when too long.
     pub fn multiply(&self, other: &Self) -> Result<Self> {
         self.multiply_within(other, &Meter::default())
     }
 
-    /// `multiply` within a meter: digits times digits is what it costs.
+    /// Metered `multiply`. The cost is the product of the operands' lengths.
     #[inline]
     pub fn multiply_within(&self, other: &Self, meter: &Meter) -> Result<Self> {
         match (self.small(), other.small()) {
@@ -82,7 +82,7 @@ impl Numeric {
         if self.is_finite() && other.is_finite() {
             let (a, b) = self.bigs(other);
             let product = a.multiply(&b, meter)?;
-            // PostgreSQL rounds away what it could not show, and does not refuse.
+            // PostgreSQL rounds a product to the maximum scale instead of failing.
             let scale = product.scale.min(SCALE_MAX);
             return Self::from_big(product.round(scale.into()));
         }
@@ -94,12 +94,13 @@ impl Numeric {
         })
     }
 
-    /// `self / other`, rounded half away from zero to at least 16 significant digits. 22012.
+    /// `self / other`, rounded half away from zero to at least 16 significant digits. Fails with
+    /// 22012.
     pub fn divide(&self, other: &Self) -> Result<Self> {
         self.divide_within(other, &Meter::default())
     }
 
-    /// `divide` within a meter: digits times digits is what it costs.
+    /// Metered `divide`. The cost is the product of the operands' lengths.
     pub fn divide_within(&self, other: &Self, meter: &Meter) -> Result<Self> {
         if let Some(special) = self.divide_special(other)? {
             return Ok(special);
@@ -114,7 +115,7 @@ impl Numeric {
         Self::from_big(a.divide(&b, scale, true, meter)?)
     }
 
-    /// What `/` answers where a side is not finite, or the divisor zero.
+    /// The result of `/` if an operand is not finite or the divisor is zero; otherwise `None`.
     fn divide_special(&self, other: &Self) -> Result<Option<Self>> {
         if self.is_nan() || other.is_nan() {
             return Ok(Some(Self::NAN));
@@ -131,12 +132,12 @@ impl Numeric {
         })
     }
 
-    /// What is left of `self` after division by `other`, with the sign of `self`. 22012.
+    /// The remainder of `self / other`, with the sign of `self`. Fails with 22012.
     pub fn remainder(&self, other: &Self) -> Result<Self> {
         self.remainder_within(other, &Meter::default())
     }
 
-    /// `remainder` within a meter: digits times digits is what it costs.
+    /// Metered `remainder`. The cost is the product of the operands' lengths.
     pub fn remainder_within(&self, other: &Self, meter: &Meter) -> Result<Self> {
         if self.is_nan() || other.is_nan() {
             return Ok(Self::NAN);
@@ -165,7 +166,7 @@ impl Numeric {
         (self.big().expect("finite"), other.big().expect("finite"))
     }
 
-    /// The first base-10^4 digit and the power of 10^4 that it counts; zero is 0 at power 0.
+    /// The first base-10^4 digit and its weight. Zero is digit 0 with weight 0.
     pub(super) fn leading(&self) -> (u16, i64) {
         let first_of = |big: &Big| (big.digits.first().copied().unwrap_or(0), big.weight.into());
         match self.parts() {
@@ -187,8 +188,8 @@ impl Numeric {
     }
 }
 
-/// How many digits after the point a quotient shows: 16 significant ones by an estimate of its
-/// first digit's place, and no fewer than either side shows.
+/// The display scale of a quotient: enough for 16 significant digits, by an estimate of its weight,
+/// and no less than either operand's scale.
 fn quotient_scale(a: &Numeric, b: &Numeric) -> u32 {
     let ((first_a, weight_a), (first_b, weight_b)) = (a.leading(), b.leading());
     let weight = weight_a - weight_b - i64::from(first_a <= first_b);

@@ -13,11 +13,11 @@ use crate::Meter;
 
 pub(super) const BASE: u32 = 10_000;
 pub(super) const GROUP: i64 = 4;
-/// What a digit of a divisor costs for each digit of a quotient, in steps.
+/// The cost of one divisor digit per quotient digit, in steps.
 const QUOTIENT_STEPS: usize = 4;
 
-/// The sum of `digits[i] * 10^(4 * (weight - i))`, shown with `scale` digits after the point. No
-/// zero stands first or last; zero itself has no digits, weight 0 and no sign.
+/// The sum of `digits[i] * 10^(4 * (weight - i))`, shown with `scale` digits after the point. There
+/// are no leading or trailing zero digits; zero itself has no digits, weight 0 and no sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Big {
     pub negative: bool,
@@ -98,7 +98,7 @@ impl Big {
         self.weight + 1 - self.digits.len() as i32
     }
 
-    /// Whether there are digits behind the point.
+    /// Whether the value has no fractional part.
     pub fn is_integral(&self) -> bool {
         self.is_zero() || self.last_weight() >= 0
     }
@@ -198,8 +198,8 @@ impl Big {
         Ok(Self::new(self.negative != other.negative, weight, scale, digits))
     }
 
-    /// The quotient with `scale` digits after the point, rounded half away from zero or cut.
-    /// `other` is not zero.
+    /// The quotient with `scale` digits after the point, rounded half away from zero or truncated.
+    /// `other` must not be zero.
     pub fn divide(&self, other: &Self, scale: u32, round: bool, meter: &Meter) -> Result<Self> {
         assert!(!other.is_zero(), "the caller answers division by zero");
         if self.is_zero() {
@@ -216,7 +216,8 @@ impl Big {
         Ok(exact.cut(i64::from(scale), round))
     }
 
-    /// Half away from zero, to `scale` digits after the point; negative ones stand before it.
+    /// Rounds half away from zero to `scale` digits after the point. A negative scale rounds before
+    /// the point.
     pub fn round(&self, scale: i64) -> Self {
         self.cut(scale, true)
     }
@@ -298,7 +299,8 @@ fn quotient(a: &[u16], b: &[u16], count: usize, meter: &Meter) -> Result<Vec<u16
     Ok(digits)
 }
 
-/// Takes `factor * divisor` from `window`, which is one digit longer; whether that left a debt.
+/// Subtracts `factor * divisor` from `window`, which is one digit longer. Returns whether the
+/// result is negative.
 fn subtract_multiple(window: &mut [i64], divisor: &[i64], factor: i64) -> bool {
     let base = i64::from(BASE);
     let mut carry = 0;

@@ -21,7 +21,7 @@ const SIGN_NAN: u16 = 0xC000;
 const SIGN_INFINITY: u16 = 0xD000;
 const SIGN_NEGATIVE_INFINITY: u16 = 0xF000;
 
-/// What PostgreSQL sends as the scale of an infinity: a bit of its header's.
+/// The scale that PostgreSQL sends for an infinity, which is a bit of its internal header.
 const INFINITY_SCALE: u32 = 0x20;
 
 const KIND_SHIFT: u32 = 14;
@@ -51,8 +51,8 @@ impl Numeric {
         }
     }
 
-    /// Reads the wire form; digits that the scale hides are cut off. 22P03 for bad fields, 08P01
-    /// for too few bytes.
+    /// Reads the wire form; digits that the scale hides are cut off. Fails with 22P03 for bad
+    /// fields, 08P01 for too few bytes.
     pub(crate) fn read_binary(reader: &mut Reader<'_>) -> Result<Self> {
         let invalid = |what: &str| {
             Error::new(
@@ -101,7 +101,7 @@ impl Numeric {
                 } else {
                     coefficient.leading_zeros()
                 };
-                // One bit must be left to tell the sign.
+                // Keep one bit for the sign.
                 let len = if coefficient == 0 { 0 } else { (129 - sign_bits).div_ceil(8) as usize };
                 out.extend_from_slice(&coefficient.to_le_bytes()[..len]);
             }
@@ -119,7 +119,7 @@ impl Numeric {
         }
     }
 
-    /// Reads the row form, which ends with the slice; `None` if these bytes are none.
+    /// Reads the row form, which fills the slice; `None` if the bytes are malformed.
     #[inline]
     pub fn read_stored(bytes: &[u8]) -> Option<Self> {
         let (head, body) = bytes.split_first_chunk::<2>()?;

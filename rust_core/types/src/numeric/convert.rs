@@ -5,8 +5,8 @@ use phantom_base::{Error, Result, sqlstate};
 use super::{Numeric, Parts};
 
 impl Numeric {
-    /// The nearest whole number, half away from zero. `type_name` is what the errors name: 22003
-    /// out of range, 0A000 for NaN and the infinities, as PostgreSQL has it.
+    /// Rounds half away from zero to an integer. As in PostgreSQL, fails with 22003 if out of range
+    /// and with 0A000 for NaN and the infinities. The errors name `type_name`.
     pub fn to_i64(&self, type_name: &str) -> Result<i64> {
         let refused = |what| {
             Error::new(
@@ -25,8 +25,7 @@ impl Numeric {
         })
     }
 
-    /// The nearest float. 22003 when it lies beyond the largest or, other than zero, below the
-    /// smallest.
+    /// The nearest float. Fails with 22003 on overflow or underflow.
     pub fn to_f64(&self) -> Result<f64> {
         let value = self.to_f64_unchecked();
         if self.is_finite() && (value.is_infinite() || value == 0.0 && self.signum() != 0) {
@@ -56,7 +55,7 @@ impl Numeric {
         Self::from_float(value, 15)
     }
 
-    /// The same of a float4: 6 digits.
+    /// The float4 to 6 significant digits.
     pub fn from_f32(value: f32) -> Result<Self> {
         Self::from_float(value.into(), 6)
     }
@@ -68,7 +67,7 @@ impl Numeric {
         if value.is_infinite() {
             return Ok(if value > 0.0 { Self::INFINITY } else { Self::NEGATIVE_INFINITY });
         }
-        // C's `%g`: so many significant digits, trailing zeros dropped.
+        // As C's `%g`: `digits` significant digits, without trailing zeros.
         let printed = format!("{value:.*e}", digits - 1);
         let (mantissa, exponent) = printed.split_once('e').expect("scientific form");
         let mantissa = mantissa.trim_end_matches('0').trim_end_matches('.');

@@ -8,7 +8,7 @@ use super::power::{EXPONENT_MAX, exp, ln, ln_place};
 use super::{Numeric, division_by_zero, overflow};
 use crate::Meter;
 
-/// Beyond this the size of a result no longer counts.
+/// The bound on a result's estimated magnitude when its scale is chosen.
 const PLACES_MAX: f64 = 2_000.0;
 /// Digits computed beyond the last that is shown.
 const GUARD_DIGITS: i64 = 12;
@@ -24,7 +24,7 @@ fn no_logarithm(value: &Numeric) -> Result<()> {
 }
 
 impl Numeric {
-    /// The natural logarithm. 2201E for what has none.
+    /// The natural logarithm. Fails with 2201E for zero and negative values.
     pub(crate) fn ln(&self, meter: &Meter) -> Result<Self> {
         if self.is_nan() {
             return Ok(Self::NAN);
@@ -37,7 +37,7 @@ impl Numeric {
         Self::from_big(ln(&value, scale, meter)?)
     }
 
-    /// The logarithm to a base. 2201E for what has none.
+    /// The logarithm to a base. Fails with 2201E for zero and negative values.
     pub(crate) fn log(&self, base: &Self, meter: &Meter) -> Result<Self> {
         if self.is_nan() || base.is_nan() {
             return Ok(Self::NAN);
@@ -64,7 +64,7 @@ impl Numeric {
         Self::from_big(precise(&value)?.divide(&below, scale as u32, true, meter)?)
     }
 
-    /// `e ^ self`. 22003 where it is too long.
+    /// `e ^ self`. Fails with 22003 where it is too long.
     pub(crate) fn exp(&self, meter: &Meter) -> Result<Self> {
         if self.is_nan() {
             return Ok(Self::NAN);
@@ -82,7 +82,7 @@ impl Numeric {
         Self::from_big(exp(&value, scale, places, meter)?)
     }
 
-    /// The digits behind the point that are not zeros at the end; `None` where there are none at all.
+    /// The scale without trailing zeros; `None` for NaN and the infinities.
     pub(crate) fn min_scale(&self) -> Option<i32> {
         let text = self.is_finite().then(|| self.to_string())?;
         let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);

@@ -1,8 +1,8 @@
 //! `numeric`: exact decimals with a display scale, NaN and the infinities.
 //!
 //! Up to 38 digits a value is an `i128` coefficient and a scale, and its arithmetic is that of the
-//! machine; longer ones are base-10^4 digits (`big`), aligned on the point as on PostgreSQL's
-//! wire. There is one form for each value and scale: what fits the first form has it.
+//! machine; longer ones are base-10^4 digits (`big`), aligned on the point as on PostgreSQL's wire.
+//! The form is canonical: a value that fits the short form always uses it.
 //!
 //! The scale of each result (how many digits are shown after the point) follows PostgreSQL 15
 //! to the digit, as do limits (131,072 digits before the point, 16,383 after it) and errors.
@@ -24,7 +24,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use big::Big;
 
-/// Digits after the point that a value can show.
+/// The maximum display scale.
 const SCALE_MAX: u32 = 16_383;
 /// The highest exponent of 10^4 that a first digit can have.
 const WEIGHT_MAX: i32 = 32_767;
@@ -151,7 +151,7 @@ impl Numeric {
         }
     }
 
-    /// Bytes of memory, for accounts.
+    /// The size in bytes, for memory accounting.
     #[inline]
     pub fn size_bytes(&self) -> usize {
         size_of::<Self>()
@@ -208,7 +208,7 @@ impl Numeric {
         }
     }
 
-    /// The one form of a value; 22003 when it is longer than PostgreSQL's longest.
+    /// Converts to the canonical form. Fails with 22003 beyond PostgreSQL's limits.
     fn from_big(big: Big) -> Result<Self> {
         if big.scale > SCALE_MAX || big.weight > WEIGHT_MAX {
             return Err(overflow());
@@ -220,8 +220,8 @@ impl Numeric {
     }
 
     /// Decimal digits without leading or trailing zeros, and the exponent `e` of
-    /// `0.d1d2d3.. * 10^e`, whatever the display scale; `None` unless finite. What keys are made
-    /// of.
+    /// `0.d1d2d3.. * 10^e`, whatever the display scale; `None` unless finite. The key codec uses
+    /// this.
     pub(crate) fn significant_digits(&self) -> Option<(Vec<u8>, i32)> {
         let big = self.big()?;
         let mut digits: Vec<u8> = Vec::with_capacity(big.digits.len() * 4);

@@ -18,7 +18,7 @@ pub(super) const EXPONENT_MAX: f64 = 6000.0;
 const GUARD_DIGITS: i64 = 12;
 
 impl Numeric {
-    /// The square root, to 16 or so significant digits. 2201F for negatives.
+    /// The square root, to 16 or so significant digits. Fails with 2201F for negatives.
     pub fn sqrt(&self, meter: &Meter) -> Result<Self> {
         if self.is_nan() {
             return Ok(Self::NAN);
@@ -44,7 +44,8 @@ impl Numeric {
         Self::from_big(square_root(&big, self.scale().into(), &Meter::default())?)
     }
 
-    /// `self ^ exponent`. 2201F where there is no real result, 22003 where it is too long.
+    /// `self ^ exponent`. Fails with 2201F where there is no real result, 22003 where it is too
+    /// long.
     pub fn power(&self, exponent: &Self, meter: &Meter) -> Result<Self> {
         if self.is_nan() {
             return Ok(if exponent.is_finite() && exponent.signum() == 0 {
@@ -133,7 +134,8 @@ fn square_root(value: &Big, scale: i64, meter: &Meter) -> Result<Big> {
         }
         root = next;
     }
-    // What was cut off cannot be half of the last digit: the root would have had more digits.
+    // The truncated part cannot be exactly half a last digit, or the root would have had more
+    // digits.
     Ok(Big { weight: root.weight - groups as i32, ..root }.round(scale))
 }
 
@@ -189,7 +191,7 @@ fn whole_power(base: &Big, exponent: i32, scale: i64, meter: &Meter) -> Result<B
         }
         square = to_significant(&square.multiply(&square, meter)?, significant);
         if i64::from(square.weight).abs() > 3 * 32_767 {
-            // An overflow, or of a negative exponent nothing that is shown.
+            // The result overflows or, with a negative exponent, rounds to zero.
             return if (square.weight > 0) == (exponent > 0) {
                 Err(overflow())
             } else {
@@ -222,7 +224,7 @@ fn head(value: &Big) -> (f64, i32) {
     (head, value.weight)
 }
 
-/// Rounded to so many digits counted from the first.
+/// Rounds to `digits` significant digits.
 fn to_significant(value: &Big, digits: i64) -> Big {
     value.round(digits - (i64::from(value.weight) + 1) * GROUP + GROUP - 1)
 }
@@ -255,7 +257,7 @@ fn real_power(base: &Big, power: &Big, meter: &Meter) -> Result<Big> {
     exp(&argument, scale, digits, meter)
 }
 
-/// About where the first digit of `ln(value)` stands: PostgreSQL's estimate.
+/// PostgreSQL's estimate of the decimal position of the first digit of `ln(value)`.
 pub(super) fn ln_place(value: &Big) -> i64 {
     if is_near_one(value) {
         // ln(1 + x) is about x.
@@ -265,7 +267,7 @@ pub(super) fn ln_place(value: &Big) -> i64 {
             .first()
             .map_or(0, |&first| i64::from(x.weight) * GROUP + i64::from(first.ilog10()));
     }
-    // To 8 digits of the value, as the original.
+    // Use 8 digits of the value, as PostgreSQL does.
     let first = value.digits.first().copied().unwrap_or(1);
     let mut digits = i64::from(first);
     let mut place = i64::from(value.weight) * GROUP;
@@ -294,7 +296,7 @@ fn to_float(value: &Big) -> f64 {
 pub(super) fn ln(value: &Big, scale: i64, meter: &Meter) -> Result<Big> {
     let working = scale + GUARD_DIGITS;
     if is_near_one(value) {
-        // Taken apart, its logarithm would be the small difference of two large ones.
+        // Splitting into mantissa and exponent would lose precision to cancellation.
         return Ok(ln_mantissa(value.clone(), working, meter)?.round(scale));
     }
     // value = mantissa * 10^(4 * weight), the mantissa in 1 .. 10^4.
@@ -333,8 +335,8 @@ fn ln_mantissa(mut x: Big, scale: i64, meter: &Meter) -> Result<Big> {
     sum.multiply(&Big::from_i128(2_i128 << halvings, 0), meter)
 }
 
-/// `e ^ x` to `scale` digits after the point; the result has about `digits` before it. Those that
-/// are shown are all that is computed: of a result far below 1 there are few.
+/// `e ^ x` to `scale` digits after the point; the result has about `digits` before it. Only the
+/// displayed digits are computed, which are few for a result far below 1.
 pub(super) fn exp(x: &Big, scale: i64, digits: i64, meter: &Meter) -> Result<Big> {
     let magnitude = Big { negative: false, ..x.clone() };
     let shown = (scale + digits).max(0) + 2 * GUARD_DIGITS;

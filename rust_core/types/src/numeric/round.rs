@@ -6,7 +6,7 @@ use super::big::GROUP;
 use super::{Form, Numeric, POWERS_OF_TEN, Parts, SCALE_MAX, WEIGHT_MAX};
 use crate::type_id::numeric_typmod;
 
-/// How far `round` and `trunc` look to either side of the point: as far as digits can stand.
+/// The largest scale that `round` and `trunc` use, which is the largest that a value can have.
 const RESULT_SCALE_MAX: i64 = SCALE_MAX as i64;
 const RESULT_SCALE_MIN: i64 = -(WEIGHT_MAX as i64 + 1) * GROUP - 1;
 
@@ -19,8 +19,8 @@ enum Mode {
 }
 
 impl Numeric {
-    /// Half away from zero, to `scale` digits after the point (negative: before it). 22003 when
-    /// that makes the value too long.
+    /// Half away from zero, to `scale` digits after the point (negative: before it). Fails with
+    /// 22003 when that makes the value too long.
     pub fn round(&self, scale: i32) -> Result<Self> {
         self.to_scale(i64::from(scale).clamp(RESULT_SCALE_MIN, RESULT_SCALE_MAX), Mode::HalfAway)
     }
@@ -30,17 +30,17 @@ impl Numeric {
         self.to_scale(i64::from(scale).clamp(RESULT_SCALE_MIN, RESULT_SCALE_MAX), Mode::Cut)
     }
 
-    /// The smallest whole number that is not below.
+    /// The smallest integer that is not less than the value.
     pub fn ceil(&self) -> Result<Self> {
         self.to_scale(0, Mode::Up)
     }
 
-    /// The greatest whole number that is not above.
+    /// The greatest integer that is not greater than the value.
     pub fn floor(&self) -> Result<Self> {
         self.to_scale(0, Mode::Down)
     }
 
-    /// Without the sign.
+    /// The absolute value.
     #[must_use]
     pub fn abs(&self) -> Self {
         if self.signum() < 0 { self.negate() } else { self.clone() }
@@ -52,7 +52,7 @@ impl Numeric {
         if self.is_nan() { Self::NAN } else { Self::from(i64::from(self.signum())) }
     }
 
-    /// With the other sign.
+    /// The negated value.
     #[must_use]
     pub fn negate(&self) -> Self {
         match self.parts() {
@@ -64,7 +64,7 @@ impl Numeric {
         }
     }
 
-    /// Whether there is nothing behind the point; infinities count as whole.
+    /// Whether the value has no fractional part. Infinities count as integral.
     pub(super) fn is_integral(&self) -> bool {
         match self.parts() {
             Parts::Short(coefficient, scale) => {
@@ -76,8 +76,8 @@ impl Numeric {
         }
     }
 
-    /// The value as a column of `numeric(p,s)` holds it. 22003 when it has too many digits before
-    /// the point.
+    /// Rounds to the type modifier of `numeric(p,s)`. Fails with 22003 if there are too many digits
+    /// before the point.
     pub fn fit(&self, typmod: i32) -> Result<Self> {
         let Some((precision, scale)) = numeric_typmod(typmod) else { return Ok(self.clone()) };
         match self.parts() {

@@ -1,4 +1,4 @@
-//! Numeric as text: what PostgreSQL reads and prints.
+//! PostgreSQL's text format of `numeric`.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ const EXPONENT_MAX: i64 = i32::MAX as i64 / 2;
 
 impl Numeric {
     /// Reads `numeric_in`'s syntax: blanks around, sign, digits, point, exponent; NaN and Infinity
-    /// in any case. 22P02 for anything else, 22003 when too long.
+    /// in any case. Fails with 22P02 for anything else, 22003 when too long.
     pub fn parse(text: &str) -> Result<Self> {
         let invalid = || {
             Error::new(
@@ -102,7 +102,7 @@ impl fmt::Display for Numeric {
     }
 }
 
-/// Digits with a sign, blanks in front of them as C's `strtol` has it; beyond what decides anything they count as the maximum.
+/// Parses a signed exponent, with leading spaces as C's `strtol` allows. Large values saturate.
 fn exponent(text: &str) -> Option<i64> {
     let text = text.trim_start_matches(crate::format::is_space);
     let (negative, digits) = match text.as_bytes().first()? {

@@ -4,7 +4,7 @@
 use crate::functions::sets::{RowsFn, Whole};
 use crate::{Batch, Datum};
 
-/// Whether a word is no name, or not everywhere.
+/// Whether a keyword is reserved in at least one context, and so needs quotes as a name.
 pub(super) fn is_reserved(name: &str) -> bool {
     let word = format!(" {name} ");
     [COLUMN_NAMES, FUNCTION_NAMES, RESERVED].iter().any(|words| words.contains(&word))
@@ -77,7 +77,7 @@ const RESERVED: &str = " \
     grant group having in initially intersect into lateral leading limit localtime localtimestamp \
     not null offset on only or order placing primary references returning select session_user some \
     symmetric table then to trailing true union unique user using variadic when where window with ";
-/// Those that name a column of a result only behind AS.
+/// The keywords that require AS to be used as a column label.
 const LABELS_WITH_AS: &str = " \
     array as char character create day except fetch filter for from grant group having hour \
     intersect into isnull limit minute month notnull offset on order over overlaps precision \

@@ -11,7 +11,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::{Dictionary, Relations, quoted};
 use crate::{KEPT_SCHEMA, TypeId, vector};
 
-/// The routine of PostgreSQL's that knows labels: an error of it says that there is none of a name.
+/// The PostgreSQL routine that an error for an unknown enum label names.
 pub const ENUM_IN: &str = "enum_in";
 
 /// A label of an enumerated type.
@@ -19,7 +19,7 @@ pub const ENUM_IN: &str = "enum_in";
 pub struct Label {
     /// Its OID in `pg_enum`; never reused.
     pub oid: u32,
-    /// What its values are.
+    /// The number that represents the label in values.
     pub position: u32,
     /// Its text.
     pub text: String,
@@ -32,7 +32,7 @@ impl Dictionary {
         relations.and_then(|relations| relations.labels(ty.0)).unwrap_or_default()
     }
 
-    /// The enumerated type of a name, or that of its arrays, which has an underscore before it.
+    /// Resolves the name of an enum type, or of its array type, which has a leading underscore.
     fn type_of_user(&self, schema: Option<&str>, name: &str) -> Option<TypeId> {
         let relations = self.relations.as_ref()?;
         let find = |schema: &str| {
@@ -46,7 +46,7 @@ impl Dictionary {
         }
     }
 
-    /// Whether an enumerated type is meant by its name alone; `None` if there is none.
+    /// Whether the enum type's unqualified name resolves to it; `None` if it does not exist.
     pub(crate) fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
         let (_, name) = self.relations.as_ref()?.enumeration_name(ty.0)?;
         Some(self.type_of_user(None, &name) == Some(ty))
@@ -57,13 +57,13 @@ impl Dictionary {
         self.hides(vector::EXTENSION_MARKER)
     }
 
-    /// The same for the extension that the schema `marker` records.
+    /// Whether the extension that the schema `marker` records is installed outside the search path.
     pub(super) fn hides(&self, marker: &str) -> bool {
         self.path.as_ref().is_some_and(|path| path.iter().all(|schema| schema != "public"))
             && self.schema("public").and(self.schema(marker)).is_some()
     }
 
-    /// What a type is called, in messages and by `format_type`; `None` for one that there is not.
+    /// A type's name in messages and `format_type`; `None` if the type does not exist.
     pub fn type_name(&self, ty: TypeId, typmod: i32) -> Option<String> {
         if ty.has_vectors() && self.hides_extension() {
             return Some(format!("public.{}", ty.format(typmod)));
@@ -103,7 +103,7 @@ fn read_type_of_user(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
 /// The position of a label.
 ///
 /// # Errors
-/// `22P02` if there is none of that text.
+/// `22P02` if the type has no such label.
 pub(super) fn read_label(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u32> {
     let labels = dictionary.labels(ty);
     let found = labels.iter().find(|label| label.text == text);
@@ -114,15 +114,15 @@ pub(super) fn read_label(ty: TypeId, text: &str, dictionary: &Dictionary) -> Res
     })
 }
 
-/// The text of a label; `None` where no catalog knows it.
+/// The text of a label; `None` if the catalog lacks it.
 pub(super) fn label(ty: TypeId, position: u32, dictionary: &Dictionary) -> Option<String> {
     let labels = dictionary.labels(ty);
     let at = labels.binary_search_by_key(&position, |label| label.position).ok()?;
     labels.get(at).map(|label| label.text.clone())
 }
 
-/// An expression as it is kept, where types of users and their labels have their numbers, with their names.
-/// `name` says what a type is called.
+/// Replaces the numbers of user-defined types and labels in a stored expression with their names.
+/// `name` supplies the type names.
 pub fn with_type_names(
     text: &str,
     relations: &dyn Relations,
@@ -140,7 +140,7 @@ pub fn with_type_names(
             rest = after;
             continue;
         };
-        // The positions of a constant stand between its quotes.
+        // A constant holds label positions between its quotes.
         let constant = before.strip_suffix('\'').and_then(|text| text.rsplit_once('\''));
         match constant {
             Some((head, positions)) => {
@@ -155,10 +155,10 @@ pub fn with_type_names(
     shown + rest
 }
 
-/// One position, or an array of them, with the labels that they are of.
+/// Replaces a position, or an array of positions, with the labels.
 fn with_labels(positions: &str, labels: &[Label]) -> String {
     let is_array = positions.contains('{');
-    // Before the braces may stand bounds.
+    // Explicit bounds may precede the braces.
     let (bounds, positions) = positions.split_at(positions.find('{').unwrap_or(0));
     let mut shown = bounds.to_owned();
     for word in positions.split_inclusive(|c: char| !c.is_ascii_digit()) {

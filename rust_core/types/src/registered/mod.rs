@@ -21,9 +21,9 @@ pub use right::Right;
 /// The schemas that every database has.
 pub const SCHEMAS: [(u32, &str); 4] =
     [(11, "pg_catalog"), (99, "pg_toast"), (2200, "public"), (13_207, "information_schema")];
-/// What a session calls the schema of its temporary tables; its name goes on behind that.
+/// A session's alias for its temporary schema, and the prefix of that schema's real name.
 pub const TEMPORARY: &str = "pg_temp";
-/// The role that is there before any other, and is a superuser.
+/// The OID of the bootstrap superuser.
 const FIRST_ROLE: u32 = 10;
 /// The roles that every cluster has.
 pub const ROLES: [(u32, &str); 13] = [
@@ -42,12 +42,12 @@ pub const ROLES: [(u32, &str); 13] = [
     (6182, "pg_write_all_data"),
 ];
 
-/// Functions that only the system calls, to read and write values of types: `name=oid`, by name.
+/// The support functions, such as the I/O functions of types: `name=oid`, sorted by name.
 const SUPPORT: &str = include_str!("support.txt");
 /// The types of PostgreSQL 15 that are absent here, which `regtype` still names. The first name of an OID is printed.
 const ABSENT_TYPES: &str = include_str!("absent_types.txt");
 
-/// Whether a schema is that of some session's temporary tables.
+/// Whether this is the name of a temporary schema.
 pub fn is_temporary(schema: &str) -> bool {
     schema.strip_prefix(TEMPORARY).is_some_and(|rest| rest.starts_with('_'))
 }
@@ -55,21 +55,21 @@ pub fn is_temporary(schema: &str) -> bool {
 /// The rows of a relation, in the row codec.
 pub type EncodedRows = Arc<[Vec<u8>]>;
 
-/// What can be made anew by a text.
+/// An object whose SQL definition can be printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Definition {
     /// A constraint.
     Constraint {
         /// Its OID.
         oid: u32,
-        /// Whether it has no more brackets than are needed.
+        /// Whether to omit redundant parentheses.
         brief: bool,
     },
     /// An index.
     Index {
         /// Its OID.
         oid: u32,
-        /// Whether schemas are left out that are seen anyway.
+        /// Whether to omit schemas that are in the search path.
         brief: bool,
     },
     /// A view: its query.
@@ -78,14 +78,14 @@ pub enum Definition {
     IndexColumn {
         /// The index's OID.
         oid: u32,
-        /// Which, from 1.
+        /// The column number, from 1.
         column: u16,
-        /// Whether an expression has no more brackets than are needed.
+        /// Whether to omit redundant parentheses.
         brief: bool,
     },
 }
 
-/// Something that rights are to, by its OID.
+/// An object that has privileges, by OID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Securable {
     /// A table or a sequence.
@@ -96,7 +96,7 @@ pub enum Securable {
     Database(u32),
 }
 
-/// What a catalog says of its relations.
+/// The catalog look-ups that expressions need.
 pub trait Relations: Send + Sync {
     /// The OID of a schema.
     fn schema(&self, name: &str) -> Option<u32>;
@@ -113,17 +113,17 @@ pub trait Relations: Send + Sync {
     /// The name of a role.
     fn role_name(&self, oid: u32) -> Option<String>;
 
-    /// Whether a role may do everything.
+    /// Whether a role is a superuser.
     fn is_superuser(&self, role: u32) -> bool;
 
-    /// Whether a role may become another.
+    /// Whether `role` may SET ROLE to `other`.
     fn may_become(&self, role: u32, other: u32) -> bool;
 
-    /// Whether a role may do all that another may.
+    /// Whether `role` has the privileges of `other`.
     fn acts_for(&self, role: u32, other: u32) -> bool;
 
-    /// What a role may do with something, and what of it it may give to others, as sums of `Right`s;
-    /// `None` if that is not there.
+    /// A role's privileges and grant options on an object, as bitmasks of `Right`; `None` if the
+    /// object does not exist.
     fn rights(&self, role: u32, of: Securable) -> Option<(u16, u16)>;
 
     /// The OID of a relation.
@@ -132,20 +132,20 @@ pub trait Relations: Send + Sync {
     /// The schema and the name of a relation.
     fn name(&self, oid: u32) -> Option<(String, String)>;
 
-    /// What a relation is, in a word of SQL.
+    /// The SQL word for a relation's kind, such as "table".
     fn kind(&self, oid: u32) -> &'static str;
 
-    /// The text that makes something anew, for a session that calls relations so.
+    /// An object's SQL definition, with names qualified for the search path of `names`.
     fn definition(&self, of: Definition, names: &Dictionary) -> Option<String>;
 
     /// Whether a relation has a column of that name.
     fn has_column(&self, table: u32, column: &str) -> bool;
 
-    /// The OID of the sequence that goes with a column.
+    /// The OID of the sequence that a column owns.
     fn sequence_of(&self, table: u32, column: &str) -> Option<u32>;
 
-    /// What COMMENT ON has said of something: the system's relation that lists it, if that is said, its OID,
-    /// and the column if it is one.
+    /// The COMMENT ON text of an object. `class` optionally names its system catalog, and `column`
+    /// is 0 unless the object is a column.
     fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String>;
 
     /// The OID of an enumerated type.
@@ -157,15 +157,15 @@ pub trait Relations: Send + Sync {
     /// The labels of an enumerated type, by their positions.
     fn labels(&self, oid: u32) -> Option<Arc<[Label]>>;
 
-    /// An expression that an index of a table keeps, with no more brackets than are needed; `None` for any other
+    /// A stored index expression of a table without redundant parentheses; `None` for any other
     /// text.
     fn brief(&self, table: u32, text: &str) -> Option<String>;
 
-    /// What a sequence is like; `None` for what is none.
+    /// A sequence's name and bounds; `None` if `oid` is not a sequence.
     fn sequence(&self, oid: u32) -> Option<SequenceBounds>;
 
-    /// The rows of a relation of the system's schemas, as a session sees them whose temporary tables are in
-    /// that schema, and as a role sees them; `None` is a superuser.
+    /// The rows of a system catalog, as seen by a session with the temporary schema `temporary` and
+    /// the role `asker`, where `None` is a superuser.
     ///
     /// # Errors
     /// `54000` for a row that is too long.
@@ -177,11 +177,11 @@ pub trait Relations: Send + Sync {
     /// For a value that the distribution column cannot have.
     fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>>;
 
-    /// The catalog as it is now, if this one changes.
+    /// A snapshot of the catalog; `None` if this one is already immutable.
     fn fixed(&self) -> Option<Arc<dyn Relations>>;
 }
 
-/// A part of a relation, of which the size is asked.
+/// The part of a relation to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     /// Its rows, or the entries of an index.
@@ -190,38 +190,38 @@ pub enum Part {
     Indexes,
 }
 
-/// Tells about how many bytes things take on this node.
+/// Estimates storage sizes on this node.
 pub trait Sizes: Send + Sync {
-    /// A part of a relation; `None` if there is none of that OID.
+    /// The bytes of a part of a relation; `None` if no relation has that OID.
     fn relation(&self, oid: u32, part: Part) -> Option<u64>;
 
-    /// Everything.
+    /// The bytes of the whole database.
     fn database(&self) -> u64;
 }
 
-/// The relations that a session sees; none until it is told.
+/// A session's view of the catalog. The default has no catalog and resolves no relations.
 #[derive(Clone, Default)]
 pub struct Dictionary {
     relations: Option<Arc<dyn Relations>>,
-    /// The schemas whose relations are meant by their names alone, behind the system's; `None` is `public`.
+    /// The search path, after the system schemas; `None` means just `public`.
     path: Option<Arc<[String]>>,
-    /// Rows that are known for one statement only, by the OID of their relation.
+    /// The rows of dynamic system views, by relation OID, valid for one statement.
     live: Vec<(u32, EncodedRows)>,
-    /// How large they are, where somebody knows.
+    /// The source of relation sizes, if available.
     sizes: Option<Arc<dyn Sizes>>,
-    /// Who asks, unless that is a superuser.
+    /// The current role; `None` for a superuser.
     role: Option<u32>,
-    /// The OID of the database that it is of, if that is not the first.
+    /// The OID of the current database; `None` for the initial database.
     database: Option<u32>,
 }
 
 impl Dictionary {
-    /// That of a catalog.
+    /// A view of this catalog.
     pub fn of(relations: Arc<dyn Relations>) -> Self {
         Self { relations: Some(relations), ..Self::default() }
     }
 
-    /// The same where sizes are known.
+    /// Adds a source of relation sizes.
     #[must_use]
     pub fn measured(self, sizes: Arc<dyn Sizes>) -> Self {
         Self { sizes: Some(sizes), ..self }
@@ -231,57 +231,57 @@ impl Dictionary {
         self.sizes.as_deref()
     }
 
-    /// About how many bytes the rows of a table take, where somebody knows.
+    /// The approximate size of a table's rows in bytes, if sizes are available.
     pub fn size_bytes(&self, table: u32) -> Option<u64> {
         self.sizes()?.relation(table, Part::Own)
     }
 
-    /// The same with the rows of a relation that shows what happens now.
+    /// Adds the current rows of a dynamic system view.
     #[must_use]
     pub fn with_rows(mut self, relation: u32, rows: EncodedRows) -> Self {
         self.live.push((relation, rows));
         self
     }
 
-    /// As a session sees it that looks names up in these schemas.
+    /// Sets the search path.
     #[must_use]
     pub fn along(self, path: Option<Arc<[String]>>) -> Self {
         Self { path, ..self }
     }
 
-    /// As a role sees it; `None` is a superuser.
+    /// Sets the current role; `None` is a superuser.
     #[must_use]
     pub fn asked_by(self, role: Option<u32>) -> Self {
         Self { role, ..self }
     }
 
-    /// As it is in a database; `None` is the first.
+    /// Sets the current database; `None` is the initial database.
     #[must_use]
     pub fn in_database(self, database: Option<u32>) -> Self {
         Self { database, ..self }
     }
 
-    /// The database that it is of, if that is not the first.
+    /// The OID of the current database; `None` for the initial database.
     pub fn database(&self) -> Option<u32> {
         self.database
     }
 
-    /// Who asks, unless that is a superuser.
+    /// The current role; `None` for a superuser.
     pub fn asker(&self) -> Option<u32> {
         self.role
     }
 
-    /// What a relation is, in a word of SQL.
+    /// The SQL word for a relation's kind, such as "table".
     pub fn kind(&self, oid: u32) -> &'static str {
         self.relations.as_ref().map_or("table", |relations| relations.kind(oid))
     }
 
-    /// Schema and name of a relation, as they are.
+    /// A relation's schema and name, unquoted.
     pub fn whole_name(&self, oid: u32) -> Option<(String, String)> {
         self.relations.as_ref()?.name(oid)
     }
 
-    /// What a role may do with something, or who asks.
+    /// The privileges and grant options of `role`, or else of the current role, on an object.
     pub fn rights(&self, role: Option<u32>, of: Securable) -> Option<(u16, u16)> {
         if matches!(of, Securable::Schema(oid) if oid == self.temporary_oid() && oid != 0) {
             return Some((Right::OF_SCHEMAS, 0)); // Whoever the session runs as.
@@ -290,29 +290,29 @@ impl Dictionary {
         self.relations.as_ref()?.rights(role, of)
     }
 
-    /// The schema of the session's temporary tables, where it has some.
+    /// The session's temporary schema, if it has one.
     pub fn temporary(&self) -> Option<&str> {
         let mut path = self.path.iter().flat_map(|path| path.iter());
         path.find(|schema| is_temporary(schema)).map(String::as_str)
     }
 
-    /// Its OID; 0 where there is none.
+    /// The OID of the session's temporary schema; 0 if it has none.
     pub(crate) fn temporary_oid(&self) -> u32 {
         self.temporary().and_then(|schema| self.schema(schema)).unwrap_or_default()
     }
 
-    /// A schema by its name, or by what the session calls it.
+    /// Resolves the alias `pg_temp` to the session's temporary schema. Other names are unchanged.
     fn meant<'a>(&'a self, schema: &'a str) -> &'a str {
         let own = self.temporary().filter(|own| schema == TEMPORARY && self.schema(own).is_some());
         own.unwrap_or(schema)
     }
 
-    /// The OID of a relation by its whole name.
+    /// The OID of a relation, by qualified name.
     pub fn oid(&self, schema: &str, name: &str) -> Option<u32> {
         self.relation(Some(schema), name)
     }
 
-    /// The schemas that names are looked up in, behind the system's; `None` is `public`.
+    /// The search path, after the system schemas; `None` means just `public`.
     pub fn path(&self) -> Option<&Arc<[String]>> {
         self.path.as_ref().filter(|path| {
             let mut existing = path.iter().filter(|name| self.schema(name).is_some());
@@ -348,29 +348,29 @@ impl Dictionary {
         self.relations.as_ref()?.role_name(oid)
     }
 
-    /// Whether a role may do everything.
+    /// Whether a role is a superuser.
     pub fn is_superuser(&self, role: u32) -> bool {
         let relations = self.relations.as_ref();
         relations.map_or(role == FIRST_ROLE, |relations| relations.is_superuser(role))
     }
 
-    /// Whether a role may become another.
+    /// Whether `role` may SET ROLE to `other`.
     pub fn may_become(&self, role: u32, other: u32) -> bool {
         self.relations.as_ref().is_some_and(|relations| relations.may_become(role, other))
     }
 
-    /// Whether a role may do all that another may.
+    /// Whether `role` has the privileges of `other`.
     pub(crate) fn acts_for(&self, role: u32, other: u32) -> bool {
         self.relations.as_ref().is_some_and(|relations| relations.acts_for(role, other))
     }
 
-    /// An expression that an index of a table keeps, with no more brackets than are needed.
+    /// A stored index expression of a table without redundant parentheses.
     pub(crate) fn brief(&self, table: u32, text: &str) -> Option<String> {
         self.relations.as_ref()?.brief(table, text)
     }
 
-    /// An expression as it is kept, where sequences, types of users and labels have their numbers, with their
-    /// names.
+    /// Replaces the numbers of sequences, user-defined types and labels in a stored expression with
+    /// their names.
     pub fn named(&self, text: &str) -> String {
         const END: &str = "'::regclass";
         let name = |ty| self.type_name(ty, -1);
@@ -407,7 +407,7 @@ impl Dictionary {
         })
     }
 
-    /// What a relation is called: with its schema, unless it is meant without.
+    /// A relation's quoted name, qualified unless it is visible in the search path.
     pub fn relation_name(&self, oid: u32) -> Option<String> {
         let (schema, name) = self.relations.as_ref()?.name(oid)?;
         let is_visible = self.relation(None, &name) == Some(oid);
@@ -415,13 +415,13 @@ impl Dictionary {
         Some(if is_visible { name } else { format!("{}.{name}", quoted(&schema)) })
     }
 
-    /// Whether a relation is meant by its name alone; `None` if there is none.
+    /// Whether the relation's unqualified name resolves to it; `None` if it does not exist.
     pub(crate) fn is_visible(&self, oid: u32) -> Option<bool> {
         let (_, name) = self.relations.as_ref()?.name(oid)?;
         Some(self.relation(None, &name) == Some(oid))
     }
 
-    /// The text that makes something anew.
+    /// An object's SQL definition.
     pub(crate) fn definition(&self, of: Definition) -> Option<String> {
         self.relations.as_ref()?.definition(of, self)
     }
@@ -431,29 +431,29 @@ impl Dictionary {
         self.relations.as_ref().is_some_and(|relations| relations.has_column(table, column))
     }
 
-    /// What COMMENT ON has said of something.
+    /// The COMMENT ON text of an object.
     pub(crate) fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String> {
         self.relations.as_ref()?.comment(class, oid, column)
     }
 
-    /// What a sequence is like.
+    /// A sequence's name and bounds; `None` if `oid` is not a sequence.
     pub fn sequence(&self, oid: u32) -> Option<SequenceBounds> {
         self.relations.as_ref()?.sequence(oid)
     }
 
-    /// The name of a relation without its schema, as it is.
+    /// A relation's unqualified, unquoted name.
     pub fn name_of(&self, oid: u32) -> Option<String> {
         self.relations.as_ref()?.name(oid).map(|(_, name)| name)
     }
 
-    /// The whole name of the sequence that goes with a column.
+    /// The qualified name of the sequence that a column owns.
     pub(crate) fn sequence_of(&self, table: u32, column: &str) -> Option<String> {
         let relations = self.relations.as_ref()?;
         let (schema, name) = relations.name(relations.sequence_of(table, column)?)?;
         Some(format!("{}.{}", quoted(&schema), quoted(&name)))
     }
 
-    /// The rows of a relation of the system's schemas.
+    /// The rows of a system catalog or view.
     ///
     /// # Errors
     /// Those of `Relations::rows`; `XX000` where there is no catalog.
@@ -476,7 +476,7 @@ impl Dictionary {
         self.relations.as_ref().map_or(Ok(None), |relations| relations.shard_id(table, value, eval))
     }
 
-    /// The relations as they are now, whatever becomes of them.
+    /// A snapshot that later catalog changes do not affect.
     #[must_use]
     pub fn fixed(&self) -> Self {
         let fixed = self.relations.as_ref().and_then(|relations| relations.fixed());
@@ -492,13 +492,13 @@ impl std::fmt::Debug for Dictionary {
 }
 
 impl PartialEq for Dictionary {
-    /// Sessions differ in what they set, not in the catalog that all see.
+    /// Always equal: sessions are compared by their settings, not by the shared catalog.
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-/// A name as it can stand in a statement. Words of the grammar are quoted as PostgreSQL does.
+/// Quotes an identifier if necessary, as PostgreSQL does. Reserved keywords are quoted.
 pub fn quoted(name: &str) -> String {
     let is_plain = name.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
         && name.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'_')
@@ -506,7 +506,7 @@ pub fn quoted(name: &str) -> String {
     if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-/// Appends what an OID is called.
+/// Appends the name of an OID or of an enum label.
 pub(crate) fn write((ty, oid): (TypeId, u32), dictionary: &Dictionary, out: &mut String) {
     let name = match ty {
         _ if ty.is_enum() => labels::label(ty, oid, dictionary),
@@ -526,7 +526,7 @@ pub(crate) fn write((ty, oid): (TypeId, u32), dictionary: &Dictionary, out: &mut
     out.push_str(&name.unwrap_or_else(|| oid.to_string()));
 }
 
-/// The names and OIDs of the functions that only the system calls, such as the input functions of types.
+/// The names and OIDs of the support functions, such as the input functions of types.
 pub fn support_functions() -> impl Iterator<Item = (&'static str, u32)> {
     numbered(SUPPORT)
 }
@@ -537,19 +537,19 @@ fn numbered(list: &'static str) -> impl Iterator<Item = (&'static str, u32)> {
     all.filter_map(|(name, oid)| Some((name, oid.parse().ok()?)))
 }
 
-/// The OID of a function that only the system calls.
+/// The OID of a support function.
 pub(crate) fn support(name: &str) -> Option<u32> {
     support_functions().find(|(known, _)| *known == name).map(|(_, oid)| oid)
 }
 
-/// The OID of a type of PostgreSQL that no value here can have.
+/// The OID of a PostgreSQL type that is not supported here.
 fn absent_type(name: &str) -> Option<u32> {
     let name = name.trim().to_ascii_lowercase().replace(' ', "~");
     let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
     numbered(ABSENT_TYPES).find(|(known, _)| *known == name).map(|(_, oid)| oid)
 }
 
-/// With its schema where the name alone means several.
+/// A function's name, qualified if it is overloaded.
 fn function_name(oid: u32) -> Option<String> {
     if let Some((name, _)) = support_functions().find(|(_, known)| *known == oid) {
         return Some(name.to_owned());

@@ -6,10 +6,11 @@ use super::labels::{read_label, read_type};
 use super::{Dictionary, support};
 use crate::{TypeId, catalog};
 
-/// The OID that a text means as a `ty`.
+/// Resolves a name to an OID of the alias type `ty`.
 ///
 /// # Errors
-/// PostgreSQL's, by what is looked for: `42P01`, `42704`, `42883`, `3F000`, `22P02`; `42602` for no name.
+/// PostgreSQL's error for that kind of object: `42P01`, `42704`, `42883`, `3F000` or `22P02`.
+/// `42602` for invalid name syntax.
 pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u32> {
     if ty.is_enum() {
         return read_label(ty, text, dictionary);
@@ -57,7 +58,7 @@ pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u3
     }
 }
 
-/// Whether an error says that there is no such thing, which the functions `to_reg..` answer with NULL.
+/// Whether an error reports a missing object, for which the `to_reg..` functions return NULL.
 pub(crate) fn is_missing(error: &Error) -> bool {
     [
         sqlstate::UNDEFINED_OBJECT,
@@ -87,7 +88,7 @@ fn function(name: &str, shown: &str) -> Result<u32> {
     Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, message))
 }
 
-/// The names between dots: quoted ones as they are, others in lower case.
+/// Splits a qualified name at its dots, and folds unquoted parts to lower case.
 pub(super) fn names(text: &str) -> Result<Vec<String>> {
     let invalid = || Error::new(sqlstate::INVALID_NAME, "invalid name syntax");
     let mut names = Vec::new();
@@ -106,7 +107,7 @@ pub(super) fn names(text: &str) -> Result<Vec<String>> {
                 }
             }
         } else {
-            // As PostgreSQL has it: whatever is neither a dot nor a blank.
+            // As in PostgreSQL, an unquoted name extends to the next dot or space.
             let end = rest.find(|c: char| c == '.' || c.is_ascii_whitespace());
             let end = end.unwrap_or(rest.len());
             name = rest[..end].to_ascii_lowercase();

@@ -1,6 +1,6 @@
 //! Privileges on objects, with PostgreSQL's bits, letters and keywords.
 
-/// A right, as a bit of a sum.
+/// A privilege, as one bit of a mask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {
     /// INSERT
@@ -27,7 +27,7 @@ pub enum Right {
     Connect = 2048,
 }
 
-/// All, in the order in which lists show them.
+/// All privileges, in the order in which ACLs show them.
 const ALL: [(Right, char, &str); 11] = [
     (Right::Insert, 'a', "INSERT"),
     (Right::Select, 'r', "SELECT"),
@@ -43,31 +43,31 @@ const ALL: [(Right, char, &str); 11] = [
 ];
 
 impl Right {
-    /// All that there are to a table.
+    /// All privileges on a table.
     pub const OF_TABLES: u16 = 127;
-    /// To a sequence.
+    /// All privileges on a sequence.
     pub const OF_SEQUENCES: u16 = Self::Select as u16 | Self::Update as u16 | Self::Usage as u16;
-    /// To a schema.
+    /// All privileges on a schema.
     pub const OF_SCHEMAS: u16 = Self::Usage as u16 | Self::Create as u16;
-    /// To a database.
+    /// All privileges on a database.
     pub const OF_DATABASES: u16 = Self::Create as u16 | Self::OF_GUESTS;
-    /// What everybody may do in one, until somebody says who may.
+    /// The default privileges of PUBLIC on a database.
     pub const OF_GUESTS: u16 = Self::Temporary as u16 | Self::Connect as u16;
 
-    /// The right of a name, in any case.
+    /// The privilege with this keyword, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         let name = if name.eq_ignore_ascii_case("temp") { "temporary" } else { name };
         let found = ALL.iter().find(|(_, _, known)| known.eq_ignore_ascii_case(name));
         found.map(|(right, ..)| *right)
     }
 
-    /// The names of some.
+    /// The privileges in a mask, with their keywords.
     pub fn names(rights: u16) -> impl Iterator<Item = (Self, &'static str)> {
         let some = ALL.iter().filter(move |(right, ..)| rights & *right as u16 != 0);
         some.map(|(right, _, name)| (*right, *name))
     }
 
-    /// Their letters, with a star behind those that may be given on.
+    /// The ACL letters of a mask, with `*` after each privilege that has the grant option.
     pub fn letters(rights: u16, options: u16) -> String {
         let mut letters = String::new();
         for (right, letter, _) in ALL {

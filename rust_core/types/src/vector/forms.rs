@@ -15,7 +15,7 @@ use super::{DIMENSIONS_MAX, bad_data, check_dimensions, check_element, check_typ
 use crate::format::binary::too_short;
 use crate::format::{is_space, parse_real, write_real};
 
-/// Reads the text form. 22P02, 22003, and the errors of dimensions and elements.
+/// Reads the text form. Fails with 22P02 or 22003, or if the dimensions or elements are invalid.
 pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Arc<[f32]>> {
     let invalid = || {
         let message = format!("invalid input syntax for type vector: \"{text}\"");
@@ -64,7 +64,7 @@ pub(crate) fn write_text(vector: &[f32], out: &mut String) {
     out.push(']');
 }
 
-/// Reads the binary form. 08P01, and the errors of dimensions and elements.
+/// Reads the binary form. Fails with 08P01, or if the dimensions or elements are invalid.
 pub(crate) fn read_binary(reader: &mut Reader<'_>, typmod: i32) -> Result<Arc<[f32]>> {
     let count = usize::try_from(reader.i16_be().map_err(|_| too_short())?).unwrap_or(0);
     let unused = reader.i16_be().map_err(|_| too_short())?;

@@ -46,7 +46,7 @@ fn bad_data(message: impl Into<String>) -> Error {
     Error::new(sqlstate::DATA_EXCEPTION, message)
 }
 
-/// Checks that a vector may have this many dimensions. 22000, 54000.
+/// Checks that a vector may have this many dimensions. Fails with 22000 or 54000.
 pub(crate) fn check_dimensions(count: usize) -> Result<()> {
     if count > DIMENSIONS_MAX {
         let message = format!("vector cannot have more than {DIMENSIONS_MAX} dimensions");
@@ -55,7 +55,7 @@ pub(crate) fn check_dimensions(count: usize) -> Result<()> {
     if count == 0 { Err(bad_data("vector must have at least 1 dimension")) } else { Ok(()) }
 }
 
-/// Checks a number of dimensions against a modifier. 22000.
+/// Checks a number of dimensions against a modifier. Fails with 22000.
 pub fn check_typmod(count: usize, typmod: i32) -> Result<()> {
     match usize::try_from(typmod) {
         Ok(expected) if expected != count => {
@@ -65,12 +65,12 @@ pub fn check_typmod(count: usize, typmod: i32) -> Result<()> {
     }
 }
 
-/// Checks that two operands have the same number of dimensions. 22000.
+/// Checks that two operands have the same number of dimensions. Fails with 22000.
 pub fn check_same(a: usize, b: usize) -> Result<()> {
     if a == b { Ok(()) } else { Err(bad_data(format!("different vector dimensions {a} and {b}"))) }
 }
 
-/// Refuses NaN and the infinities. 22000.
+/// Refuses NaN and the infinities. Fails with 22000.
 pub(crate) fn check_element(value: f32) -> Result<f32> {
     match value {
         _ if value.is_finite() => Ok(value),
@@ -79,7 +79,7 @@ pub(crate) fn check_element(value: f32) -> Result<f32> {
     }
 }
 
-/// The vector of computed elements. 22003 if one has overflowed.
+/// The vector of computed elements. Fails with 22003 if one has overflowed.
 pub fn computed(elements: impl Iterator<Item = f32>) -> Result<Arc<[f32]>> {
     let vector: Arc<[f32]> = elements.collect();
     if vector.iter().all(|value| value.is_finite()) {
@@ -88,7 +88,7 @@ pub fn computed(elements: impl Iterator<Item = f32>) -> Result<Arc<[f32]>> {
     Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"))
 }
 
-/// The modifier of `vector(dimensions)`. 22023.
+/// The modifier of `vector(dimensions)`. Fails with 22023.
 pub(crate) fn pack_typmod(dimensions: i32) -> Result<i32> {
     let why = match usize::try_from(dimensions) {
         Ok(1..=DIMENSIONS_MAX) => return Ok(dimensions),

@@ -100,7 +100,7 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::REGTYPE => prop::sample::select(TypeId::ALL.to_vec())
             .prop_map(|ty| Datum::Registered(TypeId::REGTYPE, ty.0))
             .boxed(),
-        // What no name is known of; names of functions need not be unique.
+        // OIDs that have no name, since function names need not be unique.
         TypeId::REGPROC | TypeId::REGCLASS | TypeId::REGNAMESPACE | TypeId::REGROLE => {
             prop_oneof![Just(0), 1_u32 << 20..]
                 .prop_map(move |oid| Datum::Registered(ty, oid))
@@ -112,7 +112,7 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
     prop_oneof![1 => Just(Datum::Null), 9 => value].boxed()
 }
 
-/// Arrays of up to two dimensions; the lists of catalogs have one, and no NULLs.
+/// Arrays of up to two dimensions. `int2vector` and `oidvector` have one, and no NULLs.
 fn array(ty: TypeId) -> BoxedStrategy<Datum> {
     let element = ty.element().unwrap();
     let rows = move |count: usize| prop::collection::vec(value(element), count);
@@ -142,7 +142,7 @@ fn types() -> impl Strategy<Value = TypeId> {
     prop::sample::select(TypeId::ALL.to_vec())
 }
 
-/// Values side by side, of the same types in the same order.
+/// Two tuples with the same column types.
 fn two_tuples() -> impl Strategy<Value = (Vec<Datum>, Vec<Datum>)> {
     prop::collection::vec(types(), 1..4).prop_flat_map(|types| {
         let tuple = || types.iter().map(|&ty| value(ty)).collect::<Vec<_>>();

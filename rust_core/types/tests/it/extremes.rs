@@ -38,7 +38,7 @@ fn numerics() -> Vec<Datum> {
     texts.map(|text| Datum::Numeric(Numeric::parse(text).unwrap())).into()
 }
 
-/// Values of a type at its ends, at zero, and around what conversions round to.
+/// A type's extreme values, zero, and values near the rounding limits of conversions.
 #[allow(clippy::too_many_lines, reason = "a table, with a row for each type")]
 fn extremes(ty: TypeId) -> Vec<Datum> {
     match ty {
@@ -117,10 +117,10 @@ fn extremes(ty: TypeId) -> Vec<Datum> {
     }
 }
 
-/// An enumerated type, of which nobody knows the labels.
+/// An enum type whose labels are not in any catalog.
 const MOOD: TypeId = TypeId(20_002);
 
-/// A type for one that stands for others.
+/// A concrete type to use for a pseudo-type.
 fn concrete(ty: TypeId) -> TypeId {
     match ty {
         TypeId::ANY => TypeId::TEXT,
@@ -136,7 +136,7 @@ fn choices(types: &[TypeId]) -> Vec<Vec<Datum>> {
     types.iter().fold(vec![Vec::new()], |heads, ty| {
         let mut values = extremes(concrete(*ty));
         if types.len() > 4 {
-            // Of so many arguments the ends and what lies between them are enough.
+            // With this many arguments, the first, middle and last values are enough.
             values =
                 vec![values[0].clone(), values[values.len() / 2].clone(), values.pop().unwrap()];
         }
@@ -149,7 +149,7 @@ fn choices(types: &[TypeId]) -> Vec<Vec<Datum>> {
     })
 }
 
-/// A call that ends with a panic, or answers a column otherwise than a value.
+/// Describes a call that panics, or whose batch and scalar results differ.
 fn broken_call(procedure: &Procedure, arguments: &[Datum]) -> Option<String> {
     let called = std::panic::catch_unwind(|| call(procedure, arguments));
     called.is_err().then(|| format!("{} of {arguments:?}", procedure.name))
@@ -196,7 +196,7 @@ fn no_procedure_ends_the_process_at_the_ends_of_its_arguments() {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
-/// What templates, patterns, literals, paths and JSON are made of.
+/// Fragments from which templates, patterns, literals, paths and JSON are built.
 const PIECES: &[&str] = &[
     "a",
     "é",

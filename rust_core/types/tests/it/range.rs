@@ -10,8 +10,8 @@ use proptest::prelude::*;
 
 use crate::golden::context;
 
-/// One of each kind: none, with and without summer time, half an hour of it, far from Greenwich,
-/// a name in `Etc`, POSIX's rules, and the furthest that a number of hours and a rule may be.
+/// A zone of each kind: UTC, with and without daylight saving time, a half-hour shift, far from
+/// Greenwich, a name in `Etc`, POSIX rules, and the largest offsets that hours and rules allow.
 const ZONES: [&str; 14] = [
     "UTC",
     "Europe/Berlin",
@@ -122,7 +122,7 @@ fn instants() -> impl Strategy<Value = i64> {
         1 => near(INSTANT_END),
         1 => near(i64::MIN),
         1 => near(i64::MAX),
-        // Year 9999 and year 9999 before Christ, where the library of zones ends.
+        // The years 9999 and 9999 BC, where the time zone library's range ends.
         1 => near(252_455_616_000_000_000),
         1 => near(-378_650_000_000_000_000),
     ]

@@ -1,4 +1,4 @@
-//! Operators of OIDs, of names in the catalog, and of labels.
+//! Operators of OIDs, OID alias types and enums.
 
 use super::{Operator, infix};
 use crate::TypeId as T;

@@ -1,4 +1,4 @@
-//! Operators of texts, bytes and what is written as text.
+//! Operators of text, `bytea` and other string-like types.
 
 use super::{Operator, infix};
 use crate::TypeId as T;

@@ -9,7 +9,7 @@ use crate::functions::arrays::{self, build};
 const ARRAYS: &[T] = &[T::ANYARRAY, T::ANYARRAY];
 const VECTORS: &[T] = &[T::OIDVECTOR, T::OIDVECTOR];
 
-/// Takes as many of its last argument as there are.
+/// Makes the last argument of `procedure` variadic.
 const fn variadic(procedure: Procedure, ty: T) -> Procedure {
     Procedure { variadic: Some(ty), ..procedure }
 }
@@ -56,7 +56,7 @@ pub(super) const ROWS: &[Procedure] = &[
     loose(3278, "array_position", (&[T::ANYCOMPATIBLEARRAY, T::ANYCOMPATIBLE, T::INT4], T::INT4), (Immutable, arrays::ARRAY_POSITION)),
     loose(3279, "array_positions", (&[T::ANYCOMPATIBLEARRAY, T::ANYCOMPATIBLE], T::INT4_ARRAY), (Immutable, arrays::ARRAY_POSITIONS)),
     immutable(6172, "trim_array", &[T::ANYARRAY, T::INT4], T::ANYARRAY, build::TRIM_ARRAY),
-    // What PostgreSQL has in its grammar or its casts, and no name for.
+    // Unnamed procedures for constructs that PostgreSQL handles in its grammar or its casts.
     variadic(loose(9020, "", (&[T::ANYNONARRAY], T::ANYARRAY), (Immutable, build::OF_ELEMENTS)), T::ANYNONARRAY),
     variadic(loose(9021, "", (&[T::ANYARRAY], T::ANYARRAY), (Immutable, build::OF_ARRAYS)), T::ANYARRAY),
     variadic(immutable(9022, "", &[T::ANYARRAY, T::INT4], T::ANYELEMENT, build::SUBSCRIPT), T::INT4),

@@ -73,7 +73,7 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(4050, "jsonb_contained", BOTH, T::BOOL, json::JSONB_CONTAINED),
     immutable(9042, "", &[T::JSON], T::JSONB, json::JSON_JSONB),
     immutable(9043, "", &[T::JSONB], T::JSON, json::JSONB_JSON),
-    // With what is left out.
+    // Overloads without the arguments that have defaults.
     immutable(9044, "jsonb_set", &[T::JSONB, T::TEXT_ARRAY, T::JSONB], T::JSONB, json::JSONB_SET),
     immutable(9045, "jsonb_insert", &[T::JSONB, T::TEXT_ARRAY, T::JSONB], T::JSONB, json::JSONB_INSERT),
     variadic(ROW_TO_JSON, "", (T::JSON, json::records::OF_FIELDS)),

@@ -39,10 +39,10 @@ pub static PROCEDURES: &[Procedure] = merged!(
     ]
 );
 
-/// Stable procedures of the system that say nothing of the catalog, but of encodings and the session.
+/// Stable system procedures that read encodings or session state, not the catalog.
 const OF_NO_CATALOG: [u32; 10] = [1597, 2026, 2034, 2077, 2560, 2854, 2943, 3294, 9063, 9065];
 
-/// Whether a procedure says what the catalog holds.
+/// Whether a procedure reads the catalog.
 pub fn asks_catalog(oid: u32) -> bool {
     let mut rows = [citus::ROWS, names::ROWS, system::ROWS].into_iter();
     let found = rows.find_map(|rows| {
@@ -92,7 +92,7 @@ const fn volatile(
     strict(oid, name, (args, ret), (Volatility::Volatile, kernel))
 }
 
-/// One that is called with NULLs too.
+/// A non-strict procedure: it is also called with NULL arguments.
 const fn loose(
     oid: u32,
     name: &'static str,
@@ -102,7 +102,7 @@ const fn loose(
     Procedure { oid, name, args, variadic: None, ret, strict: false, volatility, kernel }
 }
 
-/// The one that takes any types, and NULLs.
+/// A non-strict procedure that takes any number of arguments of any type.
 const fn concat(oid: u32, name: &'static str, kernel: Kernel) -> Procedure {
     Procedure {
         oid,

@@ -1,4 +1,4 @@
-//! Procedures of OIDs, of names in the catalog, and of enumerated types.
+//! Procedures of OIDs, OID alias types and enums.
 
 use super::{Procedure, immutable, loose, stable};
 use crate::TypeId as T;

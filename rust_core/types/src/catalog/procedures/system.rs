@@ -125,8 +125,8 @@ pub(super) const ROWS: &[Procedure] = &[
     stable(6121, "pg_relation_is_publishable", &[T::REGCLASS], T::BOOL, system::IS_PUBLISHABLE),
     stable(6174, "pg_get_statisticsobjdef_columns", &[T::OID], T::TEXT, system::NOTHING),
     stable(9063, "", &[T::TEXT], T::TEXT, system::SETTING),
-    // PostgreSQL's has a default for the timeout.
+    // PostgreSQL declares a default for the timeout argument.
     volatile(9064, "pg_terminate_backend", &[T::INT4], T::BOOL, system::END_SESSION),
-    // PostgreSQL has none like it.
+    // PostgreSQL has no equivalent.
     stable(9065, "phantom_session_token", &[], T::INT8, system::SETTING),
 ];

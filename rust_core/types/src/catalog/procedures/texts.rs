@@ -1,4 +1,4 @@
-//! Procedures of texts, bytes and what is written as text.
+//! Procedures of text, `bytea` and other string-like types.
 
 use super::{Procedure, concat, immutable, stable, volatile};
 use crate::TypeId as T;

@@ -1,6 +1,7 @@
 //! Assignment to an element or a slice of an array.
 //!
-//! An empty array takes the shape of what is assigned. An array of one dimension grows, with NULL in the gap.
+//! An empty array takes the shape of the assigned value. An array of one dimension grows, with NULL
+//! in the gap.
 
 use phantom_base::{Error, Result, sqlstate};
 
@@ -66,7 +67,8 @@ pub(crate) const SLICE: Kernel = Kernel::scalar(|arguments, cx| {
     assigned(whole, &place.collect::<Result<Vec<_>>>()?, values.elements(), &cx.meter)
 });
 
-/// `whole` with the first of `values` in a place that has as many dimensions.
+/// A copy of `whole` with the leading `values` written to `place`, which has the same number of
+/// dimensions.
 fn assigned(whole: &Array, place: &[Dimension], values: &Column, meter: &Meter) -> Result<Datum> {
     let wanted = count(place)?;
     let dimensions = match (whole.dimensions(), place) {

@@ -24,7 +24,7 @@ fn mismatch(message: &str, detail: &str) -> Error {
 pub(crate) const OF_ELEMENTS: Kernel =
     Kernel::typed(|ty, arguments, _| Ok(made(Array::of(ty, arguments))));
 
-/// `ARRAY[[a, b], [c, d]]`: of arrays of the same type, which have one shape.
+/// `ARRAY[[a, b], [c, d]]`: stacks arrays of the same type and shape.
 pub(crate) const OF_ARRAYS: Kernel = Kernel::typed(|ty, arguments, _| {
     let parts = arguments.iter().filter_map(array).filter(|part| !part.is_empty());
     let parts: Vec<&Arc<Array>> = parts.collect();
@@ -53,7 +53,7 @@ pub(crate) const ARRAY_APPEND: Kernel =
 pub(crate) const ARRAY_PREPEND: Kernel =
     Kernel::typed(|ty, arguments, _| extended(ty, &arguments[1], &arguments[0], false));
 
-/// One element more at an end. NULL is an array without elements.
+/// Appends or prepends an element. A NULL array counts as empty.
 fn extended(ty: TypeId, whole: &Datum, element: &Datum, at_end: bool) -> Result<Datum> {
     let empty = Arc::new(Array::empty(ty));
     let whole = array(whole).unwrap_or(&empty);
@@ -75,7 +75,7 @@ fn extended(ty: TypeId, whole: &Datum, element: &Datum, at_end: bool) -> Result<
     Array::new(ty, dimensions, elements).map(made)
 }
 
-/// One array behind another of as many dimensions, or of one less or more: it is an element then.
+/// Concatenates two arrays. If one has a dimension less, it becomes an element of the other.
 pub(crate) const ARRAY_CAT: Kernel = Kernel::typed(|ty, arguments, _| {
     let (Some(a), Some(b)) = (array(&arguments[0]), array(&arguments[1])) else {
         return Ok(arguments[usize::from(arguments[0].is_null())].clone());
@@ -180,7 +180,7 @@ pub(crate) const ARRAY_FILL: Kernel = Kernel::typed(|ty, arguments, cx| {
     Array::new(ty, dimensions, elements).map(made)
 });
 
-/// `array_cast(array)`: each element as a cast makes it that was asked for.
+/// `array_cast(array)`: applies an explicit cast to each element.
 pub(crate) const CAST: Kernel = Kernel::typed(|ty, arguments, cx| {
     let whole = given(&arguments[0]);
     let (from, to) = (whole.elements().ty(), element_of(ty));
@@ -209,7 +209,7 @@ pub(crate) const CAST: Kernel = Kernel::typed(|ty, arguments, cx| {
     Array::new(ty, whole.dimensions().to_vec(), elements.relabel(to)).map(made)
 });
 
-/// `array_cast(array, typmod, explicit)`: each element as the modifier wants it.
+/// `array_cast(array, typmod, explicit)`: applies the type modifier to each element.
 pub(crate) const LIMIT: Kernel = Kernel::typed(|ty, arguments, cx| {
     let whole = given(&arguments[0]);
     let element = element_of(ty);
@@ -245,7 +245,8 @@ pub(crate) const SUBSCRIPT: Kernel = Kernel::scalar(|arguments, _| {
     Ok(given(&arguments[0]).element(&subscripts))
 });
 
-/// `array[i:j, ..]`: the array, which ends are given (two bits a dimension), and all ends.
+/// `array[i:j, ..]`: the array, a bitmask of the bounds that are given (two bits per dimension),
+/// and all bounds.
 pub(crate) const SLICE: Kernel = Kernel::scalar(|arguments, _| {
     let is_given = Int4::of(&arguments[1]);
     let end = |at: usize| {

@@ -15,7 +15,7 @@ use crate::array::{Array, Dimension};
 use crate::functions::lanes::{Int4, Kind, Text};
 use crate::{Column, Datum, EvalContext, Kernel, Meter, TypeId, format};
 
-/// The array among a kernel's arguments; `None` for NULL.
+/// An array argument; `None` for NULL.
 pub(super) fn array(datum: &Datum) -> Option<&Arc<Array>> {
     match datum {
         Datum::Null => None,
@@ -32,7 +32,7 @@ pub(super) fn made(array: Array) -> Datum {
     Datum::Array(array.into())
 }
 
-/// NULL where there is nothing.
+/// An `integer`, or NULL for `None`.
 fn number(value: Option<i32>) -> Datum {
     value.map_or(Datum::Null, Datum::Int4)
 }
@@ -55,7 +55,7 @@ comparisons! {
     ARRAY_GE = is_ge;
 }
 
-/// The dimension of a number, from 1.
+/// The dimension that the second argument selects, counted from 1.
 fn dimension(arguments: &[Datum]) -> Option<Dimension> {
     let at = usize::try_from(Int4::of(&arguments[1])).ok()?.checked_sub(1)?;
     given(&arguments[0]).dimensions().get(at).copied()
@@ -80,7 +80,7 @@ pub(crate) const ARRAY_DIMS: Kernel = Kernel::scalar(|arguments, _| {
     Ok(if shown.is_empty() { Datum::Null } else { Datum::text(&shown) })
 });
 
-/// Whether some element equals one of another array. That costs a step for each.
+/// Whether some element equals the `wanted` element of another array. Charges one step per element.
 fn has(elements: &Column, wanted: (&Column, usize), meter: &Meter) -> Result<bool> {
     meter.spend(elements.len())?;
     let (column, row) = wanted;
@@ -159,7 +159,7 @@ pub(super) fn is_same(elements: &Column, row: usize, wanted: &Datum) -> bool {
     elements.value(row).compare(wanted.into()).is_eq()
 }
 
-/// `width_bucket(value, thresholds)`: how many of them, which are sorted, the value has reached.
+/// `width_bucket(value, thresholds)`: the number of sorted thresholds that the value has reached.
 pub(crate) const WIDTH_BUCKET_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     let thresholds = given(&arguments[1]);
     if thresholds.dimensions().len() > 1 {

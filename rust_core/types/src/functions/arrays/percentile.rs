@@ -5,7 +5,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use crate::{Array, Column, Datum, Kernel, TypeId};
 
-/// The value at a fraction of some sorted values, of which there is at least one.
+/// Picks the value at a fraction of a sorted, non-empty column.
 type Pick = fn(&Column, f64) -> Result<Datum>;
 
 pub(crate) const CONTINUOUS: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, continuous));
@@ -31,7 +31,7 @@ fn percentiles(ty: TypeId, arguments: &[Datum], pick: Pick) -> Result<Datum> {
     Ok(Datum::Array(Array::new(ty, fractions.dimensions().to_vec(), picked)?.into()))
 }
 
-/// The first value with at least that fraction of all at or before it.
+/// The first value whose position reaches the fraction.
 #[expect(clippy::unnecessary_wraps, reason = "it is a `Pick`")]
 fn discrete(values: &Column, fraction: f64) -> Result<Datum> {
     let position = (fraction * values.len() as f64).ceil() as usize;

@@ -45,8 +45,8 @@ by_row! {
     KV_ADD(Bytes, Int8) -> Bytes = |value, by| Ok(add(value, by)?.to_string().as_bytes().into());
 }
 
-/// `phantom.clock()`. Where no cluster clock is set, as while a gateway only routes, the wall clock
-/// stands in.
+/// `phantom.clock()`. Falls back on the wall clock if no cluster clock is set, as while a gateway
+/// only routes.
 pub(crate) const CLOCK: Kernel = Kernel::scalar(|_, cx| {
     Ok(Datum::Int8(cx.draws.clock_ms.unwrap_or(cx.statement_time / 1_000 + EPOCH_MS)))
 });

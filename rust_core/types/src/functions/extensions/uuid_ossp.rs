@@ -27,7 +27,8 @@ fn namespace(number: u128) -> Datum {
     Datum::Uuid((NAMESPACE + (number << 96)).to_be_bytes())
 }
 
-/// The statement's time. Clock sequence and node are random, and the node is marked as no real address.
+/// A version 1 UUID for the statement's time. Clock sequence and node are random, and the node is
+/// marked as not being a real address.
 pub(crate) const V1: Kernel = Kernel::scalar(|_, cx| {
     let mut uuid = [0; 16];
     let time = cx.statement_time.wrapping_mul(10).wrapping_add(GREGORIAN_TICKS).to_be_bytes();

@@ -33,7 +33,7 @@ fn made(bytes: Vec<u8>) -> Datum {
     Datum::Jsonb(bytes.into())
 }
 
-/// Casts between the two.
+/// The casts between `json` and `jsonb`.
 pub(crate) const JSON_JSONB: Kernel =
     Kernel::scalar(|arguments, _| json::parse(json_text(&arguments[0])).map(made));
 pub(crate) const JSONB_JSON: Kernel = Kernel::scalar(|arguments, _| {
@@ -53,7 +53,7 @@ fn texts(datum: &Datum) -> Vec<Option<Datum>> {
     (0..array.len()).map(text).collect()
 }
 
-/// A part of a value: what `->` returns, or `->>`.
+/// The result of `->` for a found value, or of `->>` if `as_text`.
 fn part(found: Option<Json<'_>>, as_text: bool) -> Datum {
     let Some(found) = found else { return Datum::Null };
     if !as_text {
@@ -116,7 +116,7 @@ both! {
     JSON_EXTRACT_PATH JSON_EXTRACT_PATH_TEXT = text_along_path;
 }
 
-/// The parts of a `json`, as they are written.
+/// The top-level parts of a `json` value, as written.
 enum Parts<'a> {
     Scalar,
     Array(Vec<&'a str>),
@@ -185,7 +185,7 @@ fn text_element(arguments: &[Datum], as_text: bool) -> Result<Datum> {
     text_part(found, as_text)
 }
 
-/// A member of that name, the last of several; or the element of that number, where it may be one.
+/// The last member called `name`. With `or_element`, `name` can also be an array index.
 fn step<'a>(text: &'a str, name: &str, or_element: bool) -> Result<Option<&'a str>> {
     Ok(match parts(text)? {
         Parts::Object(members) => {
@@ -265,7 +265,7 @@ pub(crate) const JSONB_CONTAINED: Kernel = Kernel::scalar(|arguments, cx| {
     json::contains(jsonb(&arguments[1]), jsonb(&arguments[0]), &cx.meter).map(Datum::Bool)
 });
 
-/// Whether a text is a name of an object, an element of an array, or the value itself.
+/// Whether `name` is a key of an object, a string element of an array, or the string value itself.
 fn exists(whole: Json<'_>, name: &str) -> bool {
     match whole.view() {
         View::Object(members) => members.get(name).is_some(),
@@ -311,7 +311,7 @@ pub(crate) const JSONB_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::text(&out))
 });
 
-/// Calls `f` with the steps of a path. 22004 for NULL among them.
+/// Calls `f` with the steps of a path. Fails with 22004 if a step is NULL.
 fn with_path<T>(datum: &Datum, f: impl FnOnce(&[&str]) -> Result<T>) -> Result<T> {
     let path = texts(datum);
     if let Some(at) = path.iter().position(Option::is_none) {
@@ -452,7 +452,7 @@ fn to_json(value: &Datum, cx: &EvalContext) -> String {
     out
 }
 
-/// A text that was made here as the type that is wanted.
+/// Converts generated JSON text to `json` or `jsonb`.
 fn as_type(text: String, is_jsonb: bool) -> Result<Datum> {
     if is_jsonb { json::parse(&text).map(made) } else { Ok(Datum::Json(text.into())) }
 }
@@ -474,7 +474,7 @@ fn built_array(arguments: &[Datum], cx: &EvalContext, is_jsonb: bool) -> Result<
     as_type(out, is_jsonb)
 }
 
-/// Appends the name of a member, which may be any value that has no parts.
+/// Appends an object key, which may be any scalar value.
 fn write_name(name: ValueRef<'_>, format: &SessionFormat, out: &mut String) -> Result<()> {
     let mut text = String::new();
     match name {

@@ -5,7 +5,7 @@ use phantom_base::Result;
 use super::{as_type, invalid, write, write_name};
 use crate::{Datum, SessionFormat, TypeId, ValueRef};
 
-/// What stands between two pieces.
+/// The separator between two pieces.
 pub const DELIMITER: &str = ", ";
 
 /// Appends a value as an element. An array has a line of its own, unless it is the first element.
@@ -24,7 +24,7 @@ pub fn write_element(
 /// Appends a member of an object.
 ///
 /// # Errors
-/// `22023` for a name that is NULL or has parts.
+/// `22023` for a key that is NULL or not a scalar.
 pub fn write_member(
     name: ValueRef<'_>,
     value: ValueRef<'_>,

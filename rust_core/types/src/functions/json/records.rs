@@ -10,7 +10,7 @@ use crate::array::DIMENSIONS_MAX;
 use crate::functions::sets::{Rows, RowsFn, Whole};
 use crate::{Batch, Datum, EvalContext, Kernel, TypeId, format, json};
 
-/// The object of a row, of which names and values take turns.
+/// Builds a row's object from alternating field names and values.
 pub(crate) const OF_FIELDS: Kernel = Kernel::scalar(|arguments, cx| {
     let mut out = String::from("{");
     for (at, [name, value]) in arguments.as_chunks().0.iter().enumerate() {
@@ -23,7 +23,7 @@ pub(crate) const OF_FIELDS: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Json(out.into()))
 });
 
-/// `json_to_record(object)`; behind it the name and the modifier of each column.
+/// `json_to_record(object)`. The name and type modifier of each column follow as extra arguments.
 pub(crate) const TO_RECORD: RowsFn = |types, arguments, cx| {
     let (_, text) = text_of(&arguments[0], "{}");
     let on = |what| invalid(format!("cannot call populate_composite on {what}"));
@@ -34,7 +34,7 @@ pub(crate) const TO_RECORD: RowsFn = |types, arguments, cx| {
     }
 };
 
-/// `json_to_recordset(array)`; the same.
+/// `json_to_recordset(array)`, with the same extra arguments.
 pub(crate) const TO_RECORDSET: RowsFn = |types, arguments, cx| {
     let (ty, text) = text_of(&arguments[0], "[]");
     let Parts::Array(objects) = parts(&text)? else {
@@ -79,7 +79,7 @@ fn records<'a>(
             let text = member.map_or(Ok(None), |(_, value)| literal(*ty, value))?;
             let value =
                 text.map_or(Ok(Datum::Null), |it| format::read_text(*ty, *typmod, &it, cx))?;
-            // Empty objects become rows of any width.
+            // Count every field, since even empty objects expand to full-width rows.
             bytes += size_of::<Datum>() + value.heap_bytes();
             cx.meter.keep(held, bytes)?;
             row.push(value);
@@ -90,7 +90,7 @@ fn records<'a>(
     Ok(Whole::of(rows.into_columns()))
 }
 
-/// A value of JSON as the literal of a type; `None` is NULL.
+/// Converts a JSON value to an input literal of type `ty`; `None` is NULL.
 fn literal(ty: TypeId, value: &str) -> Result<Option<String>> {
     let Datum::Text(text) = text_part(Some(value), true)? else { return Ok(None) };
     Ok(Some(match ty.element() {
@@ -103,7 +103,8 @@ fn literal(ty: TypeId, value: &str) -> Result<Option<String>> {
     }))
 }
 
-/// The same as a part of an array's literal, inside of so many braces. One too many is the array's to refuse.
+/// Like `literal`, for a part of an array literal at `depth`. The array parser rejects excess
+/// dimensions.
 fn in_array(element: TypeId, value: &str, depth: usize) -> Result<String> {
     if let Parts::Array(values) = parts(value)?
         && depth <= DIMENSIONS_MAX

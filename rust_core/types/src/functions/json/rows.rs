@@ -7,7 +7,7 @@ use crate::functions::sets::{Rows, RowsFn, Whole};
 use crate::json::View;
 use crate::{Column, Datum, TypeId};
 
-/// Rows of columns of these types.
+/// Collects rows into columns of these types.
 fn made(types: &[TypeId], rows: impl Iterator<Item = Result<Vec<Datum>>>) -> Result<Box<dyn Rows>> {
     let mut columns: Vec<Column> = types.iter().map(|ty| Column::new(*ty)).collect();
     for row in rows {
@@ -40,7 +40,7 @@ fn elements(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>
     }
 }
 
-/// The names and values of an object.
+/// The keys and values of an object.
 fn members(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>> {
     let as_text = types[1] == TypeId::TEXT;
     if let Datum::Json(_) = whole {
@@ -66,7 +66,7 @@ fn members(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>>
     }
 }
 
-/// The names of an object.
+/// The keys of an object.
 fn names(types: &[TypeId], whole: &Datum, name: &str) -> Result<Box<dyn Rows>> {
     let on = |what: &str| -> Error { invalid(format!("cannot call {name} on {what}")) };
     let row = |name: &str| Ok(vec![Datum::text(name)]);

@@ -35,7 +35,8 @@ fn has_none(ty: TypeId, cx: &EvalContext) -> Error {
     Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
 }
 
-/// `enum_range(anyenum[, anyenum])`: with two arguments those from one to the other; NULL is no bound.
+/// `enum_range(anyenum[, anyenum])`: with two arguments, the labels between them. NULL means
+/// unbounded.
 pub(crate) const ENUM_RANGE: Kernel =
     Kernel::typed(|ty, arguments, cx| Ok(range(ty, arguments, cx)));
 

@@ -1,4 +1,4 @@
-//! Functions of OIDs that have names, and of names in statements.
+//! Functions of the OID alias types (`regclass`, `regtype` and so on), and name look-ups.
 
 pub(crate) mod citus;
 pub(crate) mod labels;
@@ -21,7 +21,7 @@ fn oid_of(datum: &Datum) -> Result<u32> {
     }
 }
 
-/// A number, or an OID, as one that has a name.
+/// Casts an integer or an OID to an OID alias type.
 pub(crate) const TO_REGISTERED: Kernel = Kernel::typed(|ty, arguments, _| {
     if !ty.is_registered() || ty.is_enum() {
         return Err(Error::internal(format!("{ty} has no names")));
@@ -41,7 +41,7 @@ pub(crate) const TEXT_REGCLASS: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Registered(TypeId::REGCLASS, oid))
 });
 
-/// `to_regclass(text)` and its like: NULL where there is no such thing.
+/// `to_regclass(text)` and its relatives, which return NULL if the object does not exist.
 pub(crate) const TO_REG: Kernel =
     Kernel::typed(|ty, arguments, cx| match read(ty, Text::of(&arguments[0]), &cx.format.names) {
         Ok(oid) => Ok(Datum::Registered(ty, oid)),
@@ -49,7 +49,7 @@ pub(crate) const TO_REG: Kernel =
         Err(error) => Err(error),
     });
 
-/// `format_type(oid, typmod)`; without a modifier it says nothing of one.
+/// `format_type(oid, typmod)`. A NULL modifier is left out of the name.
 pub(crate) const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
     if arguments[0].is_null() {
         return Ok(Datum::Null);

@@ -14,11 +14,11 @@ fn known(is_known: bool) -> Datum {
     if is_known { Datum::Bool(true) } else { Datum::Null }
 }
 
-/// Whether the name alone means that relation.
+/// `pg_table_is_visible(oid)`: whether the unqualified name resolves to this relation.
 pub(crate) const TABLE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(cx.format.names.is_visible(oid_of(&arguments[0])?).map_or(Datum::Null, Datum::Bool))
 });
-/// Types of the system stand in `pg_catalog`, which everybody sees.
+/// `pg_type_is_visible(oid)`. Built-in types are in `pg_catalog`, which is always visible.
 pub(crate) const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let Some(ty) = TypeId::from_oid(oid_of(&arguments[0])?) else { return Ok(Datum::Null) };
     Ok(match ty.enumeration() {
@@ -35,7 +35,7 @@ pub(crate) const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, _| {
 });
 pub(crate) const OPERATOR_IS_VISIBLE: Kernel =
     Kernel::scalar(|arguments, _| Ok(known(catalog::operator(oid_of(&arguments[0])?).is_some())));
-/// What nobody can make is the system's.
+/// Visibility for kinds of objects that users cannot create, so that only built-in ones exist.
 pub(crate) const SYSTEMS_IS_VISIBLE: Kernel =
     Kernel::scalar(|arguments, _| Ok(known(oid_of(&arguments[0])? < FIRST_USER_OID)));
 /// `pg_my_temp_schema()`: 0 until the session has one.
@@ -48,10 +48,11 @@ pub(crate) const IS_OTHERS_TEMPORARY_SCHEMA: Kernel = Kernel::scalar(|arguments,
     let is_others = |schema: &str| is_temporary(schema) && names.temporary() != Some(schema);
     Ok(Datum::Bool(schema.is_some_and(|schema| is_others(&schema))))
 });
-/// Of what there is none of.
+/// Returns NULL, for kinds of objects that never exist here.
 pub(crate) const NOTHING: Kernel = Kernel::scalar(|_, _| Ok(Datum::Null));
 
-/// `current_setting` and `set_config`, where no session has answered before.
+/// The fallback for `current_setting`, `set_config` and similar calls that the session has not
+/// already evaluated.
 pub(crate) const SETTING: Kernel =
     Kernel::scalar(|_, _| Err(Error::unsupported("a setting in this place")));
 
@@ -65,8 +66,8 @@ pub(crate) const ROLE_NAME: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::text(&name.unwrap_or_else(|| format!("unknown (OID={oid})"))))
 });
 
-/// `pg_get_expr(text, oid[, pretty])`: expressions are kept as they are shown, but for the names of sequences and
-/// types.
+/// `pg_get_expr(text, oid[, pretty])`. Expressions are stored as display text, except for the names
+/// of sequences and types.
 pub(crate) const EXPRESSION: Kernel = Kernel::scalar(|arguments, cx| {
     let (text, names) = (Text::of(&arguments[0]), &cx.format.names);
     let brief = match arguments.get(2) {
@@ -80,12 +81,12 @@ fn defined(cx: &EvalContext, of: Definition) -> Datum {
     cx.format.names.definition(of).map_or(Datum::Null, |text| Datum::text(&text))
 }
 
-/// `pg_get_constraintdef(oid)`; the last argument leaves out brackets that change nothing.
+/// `pg_get_constraintdef(oid[, pretty])`. `pretty` omits redundant parentheses.
 pub(crate) const CONSTRAINT_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, brief) = (oid_of(&arguments[0])?, arguments.get(1).is_some_and(Bool::of));
     Ok(defined(cx, Definition::Constraint { oid, brief }))
 });
-/// `pg_get_viewdef`, of an OID or a name; how long lines are is nobody's matter here.
+/// `pg_get_viewdef`, by OID or name. The line-wrapping argument is ignored.
 pub(crate) const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = match &arguments[0] {
         Datum::Text(name) => read(TypeId::REGCLASS, name, &cx.format.names)?,
@@ -93,7 +94,7 @@ pub(crate) const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     };
     Ok(defined(cx, Definition::View(oid)))
 });
-/// `pg_get_indexdef(oid)`, or that of one column; the last argument leaves out what is seen anyway.
+/// `pg_get_indexdef(oid[, column, pretty])`. `pretty` omits redundant parts.
 pub(crate) const INDEX_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = oid_of(&arguments[0])?;
     let (column, brief) = match arguments {
@@ -107,15 +108,15 @@ pub(crate) const INDEX_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     })
 });
 
-/// `pg_relation_is_publishable(regclass)`: users' tables are.
+/// `pg_relation_is_publishable(regclass)`: true for user tables.
 pub(crate) const IS_PUBLISHABLE: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = oid_of(&arguments[0])?;
     let is_known = cx.format.names.is_visible(oid).is_some();
     Ok(if is_known { Datum::Bool(oid >= FIRST_USER_OID) } else { Datum::Null })
 });
 
-/// `acldefault("char", oid)`: what may be done with something of a kind that nobody has granted anything
-/// of; everybody's rights first, then its owner's.
+/// `acldefault("char", oid)`: the default privileges for a kind of object, first those of PUBLIC
+/// and then the owner's.
 pub(crate) const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
     let Datum::Char(kind) = arguments[0] else { unreachable!("the kind of something") };
     let (everybodys, owners) = match kind {
@@ -148,11 +149,13 @@ pub(crate) const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Array(rights.into()))
 });
 
-/// What a session does before its statement runs, where none has done it.
+/// The fallback for a function that the session must run before the statement, if it has not done
+/// so.
 pub(crate) const INTERNAL_REQUEST: Kernel =
     Kernel::scalar(|_, _| Err(Error::unsupported("a function that waits or locks in this place")));
 
-/// `pg_cancel_backend(pid)` and `pg_terminate_backend(pid)`: done once the statement is through.
+/// `pg_cancel_backend(pid)` and `pg_terminate_backend(pid)`. They take effect when the statement
+/// ends.
 pub(crate) const CANCEL_SESSION: Kernel =
     Kernel::scalar(|arguments, cx| signal(arguments, cx, false));
 pub(crate) const END_SESSION: Kernel = Kernel::scalar(|arguments, cx| signal(arguments, cx, true));
@@ -193,8 +196,8 @@ fn size(arguments: &[Datum], cx: &EvalContext, parts: &[Part]) -> Result<Datum> 
     Ok(sum.map_or(Datum::Null, |bytes| Datum::Int8(bytes.cast_signed())))
 }
 
-/// `pg_relation_size(regclass)` and `pg_table_size(regclass)`: rows lie by their primary key, which has no
-/// index of its own.
+/// `pg_relation_size(regclass)` and `pg_table_size(regclass)`. Rows are stored by primary key,
+/// which has no separate index.
 pub(crate) const RELATION_SIZE: Kernel =
     Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Own]));
 /// `pg_indexes_size(regclass)`
@@ -213,7 +216,7 @@ pub(crate) const DATABASE_SIZE: Kernel = Kernel::scalar(|arguments, cx| match &a
     _ => Ok(Datum::Int8(sizes(cx)?.database().cast_signed())),
 });
 
-/// The OID of the one database.
+/// The fixed database OID that `pg_database_size` accepts.
 const DATABASE: u32 = 5;
 
 const UNITS: [(&str, i128); 6] = [
@@ -229,7 +232,7 @@ const UNITS: [(&str, i128); 6] = [
 pub(crate) const SIZE_PRETTY: Kernel =
     Kernel::scalar(|arguments, _| Ok(size_pretty(Int8::of(&arguments[0]).into())));
 
-/// `pg_size_pretty(numeric)`, which is what a distance in a log is. Only bytes are shown with their fraction.
+/// `pg_size_pretty(numeric)`, which takes LSN differences. Only sizes in bytes keep their fraction.
 pub(crate) const NUMERIC_SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
     let Datum::Numeric(size) = &arguments[0] else { return Ok(Datum::Null) };
     let Some((whole, 0)) = size.trunc(0)?.as_i128() else {
@@ -252,17 +255,17 @@ pub fn size_pretty(mut size: i128) -> Datum {
             let shown = if is_halved { i128::midpoint(size, size.signum()) } else { size };
             return Datum::text(&format!("{shown} {unit}"));
         }
-        // All but the first keep a bit more than is shown, to be rounded by.
+        // Units above bytes keep one extra bit for rounding.
         size /= if at == 0 { 1 << 9 } else { 1 << 10 };
         is_halved = true;
     }
     unreachable!("nothing is beyond the last unit")
 }
 
-/// No replica can be told to hold entries back.
+/// `pg_is_wal_replay_paused()`: always false, since replay cannot be paused.
 pub(crate) const REPLAY_IS_PAUSED: Kernel = Kernel::scalar(|_, _| Ok(Datum::Bool(false)));
 
-/// Bytes between two places of a log.
+/// The distance in bytes between two log positions.
 pub(crate) const LSN_DISTANCE: Kernel = Kernel::scalar(|arguments, _| {
     let [Datum::Lsn(to), Datum::Lsn(from)] = arguments else { return Ok(Datum::Null) };
     Ok(Datum::Numeric(crate::Numeric::from_i128(i128::from(*to) - i128::from(*from), 0)))
@@ -281,21 +284,21 @@ pub(crate) const COLUMN_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(comment.map_or(Datum::Null, |text| Datum::text(&text)))
 });
 
-/// The number of the one encoding.
+/// The encoding number of UTF8, the only supported encoding.
 const UTF8: i32 = 6;
 
 pub(crate) const ENCODING_NAME: Kernel = Kernel::scalar(|arguments, _| {
     let number = Int4::of(&arguments[0]);
     match number {
         UTF8 => Ok(Datum::text("UTF8")),
-        // PostgreSQL has 42 of them, and no name for other numbers.
+        // PostgreSQL has 42 encodings, and returns an empty name for other numbers.
         0..42 => Err(Error::unsupported(format!("encoding {number}"))),
         _ => Ok(Datum::text("")),
     }
 });
 
-/// Whether one of some rights is held: the names of those are in `wanted`, perhaps WITH GRANT OPTION, and
-/// those that there are in `known`. `None` where there is nothing to have them to.
+/// Whether any privilege in the list `wanted` is held. Each may end in WITH GRANT OPTION, and must
+/// be in `known`. `held` is `None` if the object does not exist.
 fn has_one(known: &[Right], wanted: &str, held: Option<(u16, u16)>) -> Result<Datum> {
     let mut has = false;
     for word in wanted.split(',').map(str::trim) {
@@ -304,7 +307,7 @@ fn has_one(known: &[Right], wanted: &str, held: Option<(u16, u16)>) -> Result<Da
             Some(name) => (name.trim_end(), true),
             None => (&*upper, false),
         };
-        // A word of older releases, which nothing is any more.
+        // RULE is an obsolete privilege that is accepted and never held.
         if name == "RULE" && known.contains(&Right::Trigger) {
             continue;
         }
@@ -318,7 +321,8 @@ fn has_one(known: &[Right], wanted: &str, held: Option<(u16, u16)>) -> Result<Da
     Ok(if held.is_some() { Datum::Bool(has) } else { Datum::Null })
 }
 
-/// The role that is asked about, if it is said; then the object, and what one would do with it.
+/// Splits the arguments of a `has_*_privilege` call into the optional role, the object and the
+/// privilege list.
 fn asked<'a>(
     arguments: &'a [Datum],
     cx: &EvalContext,
@@ -330,7 +334,7 @@ fn asked<'a>(
     Ok((role, object, Text::of(privileges)))
 }
 
-/// The OID of a role that is given by its name or by that.
+/// The OID of a role that is given by name or by OID.
 fn role_of(role: &Datum, cx: &EvalContext) -> Result<u32> {
     let Datum::Text(name) = role else { return oid_of(role) };
     match &**name {
@@ -366,7 +370,7 @@ pub(crate) const HAS_TABLE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let table = Securable::Relation(relation_of(table, cx)?);
     has_one(&OF_TABLES, wanted, cx.format.names.rights(role, table))
 });
-/// Nobody has more rights to a column than to its table.
+/// `has_any_column_privilege`. There are no column-level grants, so the table's privileges decide.
 pub(crate) const HAS_ANY_COLUMN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, table, wanted) = asked(arguments, cx)?;
     let table = Securable::Relation(relation_of(table, cx)?);
@@ -393,7 +397,8 @@ pub(crate) const HAS_SCHEMA_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let held = cx.format.names.rights(role, Securable::Schema(oid));
     has_one(&[Right::Create, Right::Usage], wanted, held)
 });
-/// `pg_has_role([role,] role, text)`: whether one is a member of another, or may do what that one may.
+/// `pg_has_role([role,] role, text)`: whether one role is a member of another, or has its
+/// privileges.
 pub(crate) const HAS_ROLE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, other, wanted) = asked(arguments, cx)?;
     let names = &cx.format.names;

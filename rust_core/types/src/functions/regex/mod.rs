@@ -1,4 +1,4 @@
-//! Regular expressions: `~`, `regexp_replace` and their like, `SIMILAR TO`.
+//! Regular expressions: `~`, `regexp_replace` and related functions, `SIMILAR TO`.
 //!
 //! A pattern is compiled once for a batch where it is the same in all rows, as it nearly always is.
 
@@ -16,7 +16,7 @@ use pattern::{Found, Pattern};
 pub(crate) use similar::{SIMILAR_TO_ESCAPE, SIMILAR_TO_ESCAPE_WITH};
 use syntax::Flags;
 
-/// The pattern of the row before, which is that of the next one too as a rule.
+/// The previous row's compiled pattern, which the next row usually reuses.
 #[derive(Default)]
 struct Last(Option<(Box<str>, Flags, Pattern)>);
 
@@ -31,10 +31,10 @@ impl Last {
     }
 }
 
-/// What a function of regular expressions does with a row.
+/// Evaluates a regular expression function for one row.
 type Row = fn(&[Datum], &mut Last, &EvalContext) -> Result<Datum>;
 
-/// The rows of a batch, with one memory for their patterns.
+/// Evaluates the rows of a batch with a shared pattern cache.
 fn rows(
     (row, ty): (Row, TypeId),
     arguments: &[Argument<'_>],
@@ -108,7 +108,7 @@ fn text(datum: &Datum) -> &str {
     }
 }
 
-/// The flags in an argument, if it is there; of functions for which all matches have no meaning.
+/// Parses the optional flags argument of a function that rejects the `g` flag.
 fn flags(arguments: &[Datum], at: usize, function: &str) -> Result<Flags> {
     let flags =
         arguments.get(at).map_or(Ok(Flags::default()), |flags| Flags::parse(text(flags)))?;
@@ -133,13 +133,13 @@ fn not(value: &Datum) -> Result<Datum> {
     Ok(Datum::Bool(!value))
 }
 
-/// A part of a text, NULL where the pattern went another way.
+/// The text of a capture group; NULL if the group did not take part in the match.
 fn part(text: &str, found: &Found, at: usize) -> Datum {
     let place = found.get(at).cloned().flatten();
     place.map_or(Datum::Null, |place| Datum::text(&text[place]))
 }
 
-/// `substring(text FROM pattern)`: what the first brackets took, else the whole match.
+/// `substring(text FROM pattern)`: the first capture group, or else the whole match.
 fn substring(arguments: &[Datum], last: &mut Last, _: &EvalContext) -> Result<Datum> {
     let whole = Text::of(&arguments[0]);
     let pattern = last.pattern(Text::of(&arguments[1]), Flags::default())?;
@@ -170,14 +170,15 @@ pub(crate) const REGEXP_MATCHES: RowsFn = |types, arguments, cx| {
     Ok(Whole::of(vec![rows]))
 };
 
-/// What the brackets of a pattern took, or the whole match if it has none.
+/// The capture groups as an array, or the whole match if the pattern has none.
 fn parts_of(whole: &str, found: &Found, groups: usize) -> Datum {
     let parts: Vec<Datum> =
         (usize::from(groups > 0)..found.len()).map(|at| part(whole, found, at)).collect();
     Datum::Array(Array::of(TypeId::TEXT_ARRAY, &parts).into())
 }
 
-/// Where the next search begins: behind the match, and behind one character more if that is empty.
+/// The start of the next search: the end of the match, or one character later if the match is
+/// empty.
 fn behind(text: &str, start: usize, end: usize) -> Option<usize> {
     if start < end {
         return Some(end);
@@ -185,7 +186,7 @@ fn behind(text: &str, start: usize, end: usize) -> Option<usize> {
     text[end..].chars().next().map(|c| end + c.len_utf8())
 }
 
-/// All matches from a place on.
+/// Calls `take` for each match from offset `from` on.
 fn each(
     (whole, from): (&str, usize),
     pattern: &Pattern,
@@ -230,7 +231,7 @@ fn replace(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Dat
     Ok(Datum::text(&out))
 }
 
-/// Appends a replacement: `\1` is what the first brackets took, `\&` the whole match.
+/// Appends a replacement: `\1` is the first capture group, `\&` the whole match.
 fn write_replacement(whole: &str, replacement: &str, found: &Found, out: &mut String) {
     let mut characters = replacement.chars();
     while let Some(c) = characters.next() {

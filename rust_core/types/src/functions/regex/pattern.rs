@@ -13,17 +13,17 @@ use regex_automata::{Anchored, Input, MatchKind, meta};
 
 use super::syntax::{Flags, invalid, write};
 
-/// Bytes of the largest compiled pattern.
+/// The maximum size of a compiled pattern, in bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
 
-/// Where a match is, then where its captured parts are.
+/// The byte range of a match, followed by those of its capture groups.
 pub(super) type Found = Vec<Option<Range<usize>>>;
 
 /// A compiled pattern.
 pub(super) struct Pattern {
     text: String,
     finder: meta::Regex,
-    /// Made when a match is looked at, not only looked for.
+    /// The second engine, built on first use when a match's extent or groups are needed.
     follower: RefCell<Option<Follower>>,
     is_shortest: bool,
     groups: usize,
@@ -38,7 +38,7 @@ impl Pattern {
     /// Compiles a pattern.
     ///
     /// # Errors
-    /// As `syntax::write`; `2201B` for one that is too large.
+    /// As `syntax::write`; `2201B` if the pattern is too large.
     pub fn new(pattern: &str, flags: Flags) -> Result<Self> {
         let written = write(pattern, flags)?;
         let config = meta::Config::new().nfa_size_limit(Some(COMPILED_BYTES_MAX));
@@ -52,20 +52,20 @@ impl Pattern {
         })
     }
 
-    /// How many parts it captures.
+    /// The number of capture groups.
     pub fn groups(&self) -> usize {
         self.groups
     }
 
-    /// Whether it matches somewhere.
+    /// Whether the pattern matches anywhere in `text`.
     pub fn is_match(&self, text: &str) -> bool {
         self.finder.is_match(text)
     }
 
-    /// The first match that begins at `from` or behind it.
+    /// The first match that starts at or after `from`.
     ///
     /// # Errors
-    /// `2201B` for a pattern that is too large to be followed.
+    /// `2201B` if the pattern is too large for the second engine.
     pub fn find(&self, text: &str, from: usize) -> Result<Option<Found>> {
         let input = Input::new(text).range(from..);
         let Some(first) = self.finder.search(&input) else { return Ok(None) };

@@ -17,7 +17,8 @@ by_row! {
     };
 }
 
-/// `%` is any text, `_` any character; all else of regular expressions but `.`, `^` and `$` is there.
+/// Translates a pattern: `%` matches any text and `_` any character. Regular expression syntax is
+/// kept, except for `.`, `^` and `$`.
 fn written(pattern: &str, escape: Option<char>) -> Result<String> {
     let mut out = String::from("^(?:");
     let mut characters = pattern.chars().peekable();
@@ -46,7 +47,7 @@ fn written(pattern: &str, escape: Option<char>) -> Result<String> {
                 '[' => {
                     out.push(c);
                     in_brackets = true;
-                    // A bracket that closes nothing yet is a member.
+                    // A closing bracket at the start of a class is a literal member.
                     for member in ['^', ']'] {
                         if characters.next_if_eq(&member).is_some() {
                             out.push(member);

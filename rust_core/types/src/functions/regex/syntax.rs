@@ -9,24 +9,24 @@ use std::str::Chars;
 
 use phantom_base::{Error, Result, sqlstate};
 
-/// The most repetitions that braces may ask for, as in PostgreSQL.
+/// The largest count in a `{m,n}` quantifier, as in PostgreSQL.
 const REPETITIONS_MAX: u32 = 255;
 
-/// What stands behind a pattern or in front of it: `(?i)`.
+/// Matching options, from a flags argument or from a prefix such as `(?i)`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a letter of its own")]
 pub(super) struct Flags {
-    /// `i`: letters in either case.
+    /// `i`: case-insensitive matching.
     pub ignores_case: bool,
-    /// `n`, `p`: neither `.` nor `[^a]` takes a line break.
+    /// `n`, `p`: neither `.` nor `[^a]` matches a line break.
     pub stops_at_line: bool,
-    /// `n`, `w`: `^` and `$` are at line breaks too.
+    /// `n`, `w`: `^` and `$` also match at line breaks.
     pub anchors_lines: bool,
-    /// `x`: blanks and comments in the pattern say nothing.
+    /// `x`: whitespace and comments in the pattern are ignored.
     pub is_expanded: bool,
-    /// `q`: the pattern is the text itself.
+    /// `q`: the pattern is a literal string.
     pub is_literal: bool,
-    /// `g`: all matches, for functions that ask.
+    /// `g`: find all matches, in functions that support it.
     pub is_global: bool,
 }
 
@@ -67,21 +67,21 @@ impl Flags {
     }
 }
 
-/// A pattern as the library reads it.
+/// A pattern translated into the library's syntax.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Written {
     /// The pattern.
     pub pattern: String,
-    /// Whether of several matches at one place it is the shortest, not the longest.
+    /// Whether the shortest match at a position wins, instead of the longest.
     pub is_shortest: bool,
-    /// How many parts are captured.
+    /// The number of capture groups.
     pub groups: usize,
 }
 
-/// Writes a pattern.
+/// Translates a pattern.
 ///
 /// # Errors
-/// `2201B` for one that is none, `0A000` for one that cannot be matched here.
+/// `2201B` for an invalid pattern, `0A000` for an unsupported feature.
 pub(super) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
     let mut rest = pattern;
     if let Some(literal) = rest.strip_prefix("***=") {
@@ -111,7 +111,7 @@ pub(super) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
     Ok(Written { pattern, is_shortest: is_shortest == Some(true), groups })
 }
 
-/// Reads `(?i)` at the start of a pattern; what follows it.
+/// Parses embedded options such as `(?i)` at the start of a pattern, and returns the rest.
 fn embedded<'a>(pattern: &'a str, flags: &mut Flags) -> Result<&'a str> {
     let Some(inner) = pattern.strip_prefix("(?") else { return Ok(pattern) };
     let Some((letters, rest)) = inner.split_once(')') else { return Ok(pattern) };
@@ -139,18 +139,18 @@ struct Writer<'a> {
     groups: usize,
 }
 
-/// Whether a part wants the shortest match, where it has a choice at all.
+/// Whether a subexpression prefers the shortest match; `None` if it has no preference.
 type Preference = Option<bool>;
 
-/// What stands before a quantifier.
+/// The operand of a quantifier.
 enum Atom {
-    /// Something that takes characters.
+    /// A subexpression that consumes characters.
     Part(Preference),
-    /// A place, which cannot be repeated.
+    /// An anchor or other constraint, which cannot be repeated.
     Place,
 }
 
-/// Deeper than this a pattern is not read: who reads it recurses.
+/// The maximum nesting depth of a pattern, since the parser recurses.
 const DEPTH_MAX: usize = 200;
 
 impl Writer<'_> {
@@ -162,7 +162,7 @@ impl Writer<'_> {
         self.out.push(c);
     }
 
-    /// Passes over what says nothing in an expanded pattern.
+    /// Skips whitespace and comments in expanded syntax.
     fn skip(&mut self) {
         while self.flags.is_expanded {
             match self.rest.peek() {
@@ -173,7 +173,7 @@ impl Writer<'_> {
         }
     }
 
-    /// `a|b`. What has several branches wants the longest match.
+    /// Parses `a|b`. An alternation of several branches prefers the longest match.
     fn alternatives(&mut self, depth: usize) -> Result<Preference> {
         if depth > DEPTH_MAX {
             return Err(invalid("regular expression is too complex"));
@@ -204,7 +204,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Writes the quantifier that follows, if there is one; what the whole wants then.
+    /// Translates the following quantifier, if any, and returns the quantified atom's preference.
     fn quantifier(&mut self, atom: &Atom, start: usize) -> Result<Preference> {
         let own = if let Atom::Part(own) = atom { *own } else { None };
         let Some((least, most, is_fixed)) = self.repetitions()? else { return Ok(own) };
@@ -212,7 +212,7 @@ impl Writer<'_> {
             return Err(invalid("quantifier operand invalid"));
         }
         let is_shortest = self.rest.next_if_eq(&'?').is_some();
-        // What is repeated may itself end in a quantifier of the library's.
+        // Group the atom, because its translation may already end in a quantifier.
         self.out.insert_str(start, "(?:");
         self.out.push(')');
         let most = most.map_or_else(String::new, |most| most.to_string());
@@ -227,8 +227,8 @@ impl Writer<'_> {
         Ok(if is_fixed { own } else { Some(is_shortest) })
     }
 
-    /// `*`, `+`, `?`, `{m}`, `{m,}`, `{m,n}`: the least, the most, and whether it is one number, which
-    /// leaves no choice.
+    /// Parses `*`, `+`, `?`, `{m}`, `{m,}` or `{m,n}`. Returns the minimum, the maximum, and
+    /// whether it is the fixed form `{m}`.
     fn repetitions(&mut self) -> Result<Option<(u32, Option<u32>, bool)>> {
         let found = match self.rest.peek() {
             Some('*') => (0, None, false),
@@ -392,7 +392,7 @@ impl Writer<'_> {
         found.ok_or_else(|| invalid("invalid escape \\ sequence"))
     }
 
-    /// `[a-z[:digit:]]`, behind its opening bracket.
+    /// Translates a bracket expression such as `[a-z[:digit:]]`, after its opening bracket.
     fn bracket(&mut self) -> Result<()> {
         let unbalanced = || invalid("brackets [] not balanced");
         self.out.push('[');
@@ -426,7 +426,8 @@ impl Writer<'_> {
         }
     }
 
-    /// A character in brackets; `None` for a class, which is written already.
+    /// Parses one member of a bracket expression. Returns `None` for a class, which it writes
+    /// itself.
     fn member(&mut self, next: char) -> Result<Option<char>> {
         match (next, self.rest.peek()) {
             ('\\', _) => {
@@ -472,7 +473,7 @@ impl Writer<'_> {
 
 const SPACES: &str = "\\x09-\\x0D\\x20\\x{1680}\\x{2000}-\\x{2006}\\x{2008}-\\x{200A}\\x{2028}\\x{2029}\\x{205F}\\x{3000}";
 
-/// The members of `\d`, `\s`, `\w`, and whether it is all others.
+/// The members of `\d`, `\s` or `\w`, and whether the class is negated.
 fn class_of(letter: char) -> Option<(&'static str, bool)> {
     let class = match letter.to_ascii_lowercase() {
         'd' => "0-9",

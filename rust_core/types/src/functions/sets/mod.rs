@@ -15,27 +15,27 @@ pub(crate) use series::{
 
 /// The rows of one call.
 pub trait Rows: Send {
-    /// Up to so many more rows, as columns of one length; none where there are no more.
+    /// Up to `most` more rows, as columns of equal length; no rows at the end.
     ///
     /// # Errors
-    /// What making them answers.
+    /// Any error from producing the rows.
     fn next(&mut self, most: usize, cx: &EvalContext) -> Result<Vec<Column>>;
 
-    /// Bytes that wait, for accounts.
+    /// The bytes buffered, for memory accounting.
     fn size_bytes(&self) -> usize;
 }
 
-/// Makes the rows of a call whose result has columns of these types.
+/// Creates the row source for a call whose result columns have these types.
 pub type RowsFn = fn(&[TypeId], &[Datum], &EvalContext) -> Result<Box<dyn Rows>>;
 
-/// Rows that are all there.
+/// Fully materialized rows.
 pub(crate) struct Whole {
     columns: Vec<Column>,
     left: Range<usize>,
 }
 
 impl Whole {
-    /// Columns of one length.
+    /// Rows from columns of equal length.
     pub fn of(columns: Vec<Column>) -> Box<dyn Rows> {
         let rows = columns.first().map_or(0, Column::len);
         assert!(columns.iter().all(|column| column.len() == rows), "columns of one length");
@@ -84,7 +84,7 @@ pub(crate) const OPTIONS: RowsFn = |_, arguments, _| {
     Ok(Whole::of(columns.into()))
 };
 
-/// No rows, whatever is asked for.
+/// Returns no rows for any arguments.
 pub(crate) const NOTHING: RowsFn =
     |types, _, _| Ok(Whole::of(types.iter().map(|ty| Column::new(*ty)).collect()));
 
@@ -95,8 +95,8 @@ pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
     Ok(Whole::of(vec![elements.relabel(types[0])]))
 };
 
-/// `information_schema._pg_expandarray(array)`: what each first subscript alone finds, which in an array of
-/// several dimensions is NULL, and its place, from 1 on.
+/// `information_schema._pg_expandarray(array)`: each element of the first dimension with its
+/// position, from 1. The element is NULL if the array has several dimensions.
 pub(crate) const EXPAND_ARRAY: RowsFn = |types, arguments, _| {
     let mut rows = Batch::with_types(types);
     if let Some(array) = arrays::array(&arguments[0]) {

@@ -19,7 +19,7 @@ fn no_step() -> Error {
     wrong("step size cannot equal zero")
 }
 
-/// Integers up to a bound, or down to it.
+/// An ascending or descending series of integers.
 struct Integers {
     ty: TypeId,
     next: Option<i64>,
@@ -43,7 +43,7 @@ impl Rows for Integers {
         }
         let nulls = Nulls::none(values.len());
         let values = if self.ty == TypeId::INT4 {
-            // They lie between two of the type.
+            // The values lie between two int4 bounds, so the cast is lossless.
             Values::Int4(values.into_iter().map(|value| value as i32).collect())
         } else {
             Values::Int8(values)
@@ -80,14 +80,14 @@ pub(crate) const GENERATE_SUBSCRIPTS: RowsFn = |types, arguments, _| {
     Ok(Box::new(Integers { ty: types[0], next, stop, step }))
 };
 
-/// Values of any type that can be added to.
+/// A series of any type that supports addition.
 struct Steps {
     ty: TypeId,
     next: Option<Datum>,
     stop: Datum,
     step: Datum,
     add: Kernel,
-    /// What a value beyond the end is to it.
+    /// How a value past the end compares with `stop`.
     beyond: Ordering,
 }
 

@@ -119,7 +119,7 @@ pub(crate) const TIMESTAMP_PART: Kernel = Kernel::scalar(|arguments, _| {
     Ok(instant_part(unit, micros, None)?.map_or(Datum::Null, Datum::Float8))
 });
 
-// What is infinite has no time of day.
+// An infinite timestamp has no time of day.
 pub(crate) const TIMESTAMP_TIME: Kernel = Kernel::scalar(|arguments, _| {
     let micros = Timestamp::of(&arguments[0]);
     let time = micros.rem_euclid(MICROS_PER_DAY);
@@ -148,7 +148,7 @@ pub(crate) const DATETIME_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
     instant_here(local, &cx.format).map(Datum::TimestampTz)
 });
 
-// AT TIME ZONE, by the name of a zone or by what it is ahead of UTC.
+// AT TIME ZONE, with a zone name or a UTC offset.
 pub(crate) const TIMESTAMPTZ_ZONE: Kernel = Kernel::scalar(|arguments, _| {
     let (name, micros) = (Text::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     let local = if is_finite_instant(micros) { local_in(name, micros)? } else { micros };
@@ -188,8 +188,8 @@ pub(crate) fn compare_date_timestamptz(
 ) -> Ordering {
     match midnight(date, format) {
         Ok(midnight) => midnight.cmp(&instant),
-        // A midnight beyond all instants is still before infinity, and one before all of them (of
-        // the first date, east of Greenwich) is still behind its opposite.
+        // A midnight after all instants is still before infinity. One before all instants (on the
+        // first date, east of Greenwich) is still after -infinity.
         Err(_) if date > 0 && instant == INSTANT_INFINITY => Ordering::Less,
         Err(_) if date > 0 => Ordering::Greater,
         Err(_) if instant == INSTANT_NEGATIVE_INFINITY => Ordering::Greater,
@@ -228,7 +228,7 @@ pub(crate) fn is_finite_instant(micros: i64) -> bool {
     !matches!(micros, INSTANT_INFINITY | INSTANT_NEGATIVE_INFINITY)
 }
 
-/// The midnight of a date. 22008.
+/// The midnight of a date. Fails with 22008.
 pub(crate) fn date_as_timestamp(date: i32) -> Result<i64> {
     match date {
         DATE_INFINITY => Ok(INSTANT_INFINITY),
@@ -247,7 +247,7 @@ fn at_time(date: i32, time: i64) -> Result<i64> {
     local.ok_or_else(|| overflow("timestamp out of range"))
 }
 
-/// The instant at which the session's clock shows a timestamp. 22008.
+/// The instant of a local timestamp in the session's zone. Fails with 22008.
 fn instant_here(local: i64, format: &SessionFormat) -> Result<i64> {
     if !is_finite_instant(local) {
         return Ok(local);

@@ -70,7 +70,7 @@ pub(crate) const TIMESTAMPTZ_AGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (a, b) = (TimestampTz::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     age(a, b, &cx.format.time_zone).map(Datum::Interval)
 });
-/// Until the midnight that the session's day began with.
+/// `age(timestamptz)`: the age at today's midnight in the session's zone.
 pub(crate) const TIMESTAMPTZ_AGE_TODAY: Kernel = Kernel::scalar(|arguments, cx| {
     let civil = Civil::of_days(cx.current_date().into());
     let today = instant_of_local(&civil, &cx.format.time_zone).ok_or_else(beyond)?;
@@ -110,12 +110,12 @@ pub(crate) const TIMESTAMPTZ_BIN: Kernel = Kernel::scalar(|arguments, _| {
     finite_bin(Span::of(&arguments[0]), micros, origin).map(Datum::TimestampTz)
 });
 
-/// What a clock shows so many microseconds later.
+/// Adds microseconds to a time of day, wrapping around at midnight.
 fn on_clock(time: i64, micros: i64) -> i64 {
     (time + micros % MICROS_PER_DAY).rem_euclid(MICROS_PER_DAY)
 }
 
-/// The length backwards; the least numbers have no opposite and stay.
+/// Negates an interval. A field with the minimum value wraps and stays unchanged.
 fn back(a: Interval) -> Interval {
     Interval {
         months: a.months.wrapping_neg(),
@@ -124,8 +124,8 @@ fn back(a: Interval) -> Interval {
     }
 }
 
-/// A timestamp or, with a zone, an instant, so much later: months, then days, of the calendar there,
-/// then microseconds. 22008.
+/// Adds an interval to a timestamp, or to an instant in `zone`: first months and days in local
+/// time, then microseconds. Fails with 22008.
 fn shift(micros: i64, a: Interval, zone: Option<&TimeZone>) -> Result<i64> {
     if !is_finite_instant(micros) {
         return Ok(micros);
@@ -159,7 +159,7 @@ fn beyond() -> Error {
     overflow("timestamp out of range")
 }
 
-/// In days and hours. 22008.
+/// `a - b` as an interval of days and hours. Fails with 22008.
 fn difference(a: i64, b: i64) -> Result<Interval> {
     if !is_finite_instant(a) || !is_finite_instant(b) {
         return Err(overflow("cannot subtract infinite timestamps"));
@@ -168,7 +168,7 @@ fn difference(a: i64, b: i64) -> Result<Interval> {
     Interval { micros, ..Interval::default() }.justify_hours()
 }
 
-/// In years, months and days too, as calendar and clock of a zone count them. 22008.
+/// `a - b` in years, months, days and time, by the local calendar of `zone`. Fails with 22008.
 fn age(a: i64, b: i64, zone: &TimeZone) -> Result<Interval> {
     if !is_finite_instant(a) || !is_finite_instant(b) {
         return Err(beyond());
@@ -182,8 +182,7 @@ fn age(a: i64, b: i64, zone: &TimeZone) -> Result<Interval> {
         micros += MICROS_PER_DAY;
         days -= 1;
     }
-    // A month that was begun is as long as that of the second argument where that is the earlier,
-    // and of the first otherwise: the earlier in both cases.
+    // A borrowed month has the length of the earlier argument's month.
     while days < 0 {
         days += days_of_month(from.year, from.month);
         months -= 1;

@@ -28,7 +28,7 @@ pub(crate) const MAKE_INTERVAL: Kernel = Kernel::scalar(|arguments, _| {
 
 pub(crate) const MAKE_DATE: Kernel = Kernel::scalar(|arguments, _| {
     let [year, month, day] = [0, 1, 2].map(|at| Int4::of(&arguments[at]));
-    // A year before Christ is shown as the calendar counts it, with a year 0.
+    // The error shows a BC year in astronomical numbering, which has a year 0.
     let shown = if year < 0 { year.saturating_add(1) } else { year };
     let days = days_of(year, month, day).ok_or_else(|| no_date(shown, month, day))?;
     if !date_in_range(days) {
@@ -51,7 +51,7 @@ pub(crate) const MAKE_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
     micros.map(Datum::TimestampTz).ok_or_else(|| overflow("timestamp out of range"))
 });
 
-/// A timestamp from year, month, day, hour, minute and seconds. 22008.
+/// A timestamp from year, month, day, hour, minute and seconds. Fails with 22008.
 fn local_of(arguments: &[Datum]) -> Result<i64> {
     let [year, month, day, hour, minute] = [0, 1, 2, 3, 4].map(|at| Int4::of(&arguments[at]));
     let seconds = Float8::of(&arguments[5]);
@@ -80,7 +80,7 @@ fn no_date(year: i32, month: i32, day: i32) -> Error {
     overflow(&format!("date field value out of range: {year}-{month:02}-{day:02}"))
 }
 
-/// Microseconds since midnight. 22008.
+/// Microseconds since midnight. Fails with 22008.
 fn time_of(hour: i32, minute: i32, seconds: f64) -> Result<i64> {
     if (0..=24).contains(&hour) && (0..=59).contains(&minute) && (0.0..=60.0).contains(&seconds) {
         let micros = (seconds * 1_000_000.0).round_ties_even() as i64;

@@ -6,16 +6,16 @@ use super::moment::ordinal;
 use crate::functions::lanes::{Kind, Text};
 use crate::{Datum, EvalContext, Kernel, Numeric};
 
-/// Digits of a float that mean something.
+/// The significant digits of a float.
 const FLOAT_DIGITS: usize = 15;
 const REAL_DIGITS: usize = 6;
-/// Roman numbers end before this.
+/// The exclusive upper bound of Roman numerals.
 const ROMAN_END: i64 = 4_000;
 
-/// A place of a template.
+/// One position of a number template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Place {
-    /// `9`, or `0`, which is always written.
+    /// `9`, or `0` (true), which also prints leading zeros.
     Digit(bool),
     /// `.`, `D`
     Point,
@@ -23,7 +23,7 @@ enum Place {
     Group,
     /// `MI`, `PL`, `SG`
     Sign(Sign),
-    /// `S`, beside the number.
+    /// `S`: a sign anchored to the number.
     Beside,
     /// `TH`, `th`
     Ending(bool),
@@ -41,21 +41,21 @@ enum Sign {
 #[expect(clippy::struct_excessive_bools, reason = "each is a word of the template")]
 struct Template {
     places: Vec<Place>,
-    /// Digits before the point, and behind it.
+    /// The number of digit positions before the point; `fraction` counts those after it.
     whole: usize,
     fraction: usize,
-    /// The first digit before the point that is always written.
+    /// The first `0` position before the point.
     first_zero: Option<usize>,
-    /// Digits up to the last that is always written.
+    /// The number of digit positions up to the last `0`.
     zero_end: usize,
     has_point: bool,
-    /// Digits behind `V`, by which the number is shifted.
+    /// The number of digits after `V`: the power of ten by which the number is multiplied.
     shift: Option<usize>,
     is_tight: bool,
     is_in_brackets: bool,
-    /// Whether some place of its own has the sign.
+    /// Whether the template has an explicit position for the sign.
     has_sign: bool,
-    /// `S`: before the digits, or behind them.
+    /// `S`: true if it precedes the digits, false if it follows them.
     beside: Option<bool>,
     /// `RN`, `rn`
     roman: Option<bool>,
@@ -125,7 +125,7 @@ fn template(text: &str) -> Result<Template> {
     Ok(out)
 }
 
-/// A number as digits: before the point, behind it.
+/// A number's digits before and after the point.
 struct Digits {
     is_negative: bool,
     whole: String,
@@ -133,7 +133,7 @@ struct Digits {
 }
 
 impl Template {
-    /// Adds the place of a digit, which is written even if it is a zero in front.
+    /// Adds a digit position. `is_written` marks a `0`, which also prints leading zeros.
     fn add_digit(&mut self, is_written: bool) {
         if is_written && !self.has_point && self.first_zero.is_none() {
             self.first_zero = Some(self.whole);
@@ -167,11 +167,11 @@ impl Template {
 struct Writer<'a> {
     template: &'a Template,
     digits: &'a Digits,
-    /// Places before the first digit of the number.
+    /// The number of unused positions before the first digit.
     blanks: usize,
-    /// Digits behind the point that are written.
+    /// The number of fraction digits to print.
     shown: usize,
-    /// Which digit is next, before and behind the point.
+    /// The index of the next digit position, counted across the point.
     at: usize,
     /// Whether a digit was written.
     has_digit: bool,
@@ -198,7 +198,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// The sign goes before the first digit, where no place of its own has it.
+    /// Writes the sign before the first digit, unless the template places it elsewhere.
     fn sign(&mut self) {
         if std::mem::replace(&mut self.has_sign, true) {
             return;
@@ -274,7 +274,7 @@ impl<'a> Writer<'a> {
             self.has_digit = true;
             return;
         }
-        // A zero before the point is none unless it is asked for.
+        // A lone zero before the point is omitted unless the template forces it.
         let is_bare_zero = self.digits.whole == "0" && self.template.fraction > 0 && !is_forced;
         if is_bare_zero {
             if !self.template.is_tight {
@@ -321,7 +321,7 @@ fn roman(value: i64, is_large: bool, is_tight: bool) -> String {
     if is_tight { out } else { format!("{out:>15}") }
 }
 
-/// Writes a number by a template; `rounded` gives its text with so many digits behind the point.
+/// Formats a number by a template. `rounded` returns its text with a given number of decimals.
 fn write(
     arguments: &[Datum],
     cx: &EvalContext,
@@ -397,7 +397,7 @@ pub(crate) const FLOAT_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     }
     let exact = Numeric::from_f64(value)?;
     write(arguments, cx, &exact, |digits| {
-        // What a float does not hold is not written.
+        // Digits beyond the float's precision are not printed.
         let whole = format!("{:.0}", value.abs()).len();
         let digits = digits.min(meaning.saturating_sub(whole));
         Ok(format!("{value:.digits$}"))

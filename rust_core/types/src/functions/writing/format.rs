@@ -6,7 +6,7 @@ use super::{literal, printed, quoted};
 use crate::functions::lanes::{Kind, Text};
 use crate::{Datum, EvalContext, Kernel};
 
-/// Characters that a width may ask for.
+/// The maximum field width, in characters.
 const WIDTH_MAX: usize = 1 << 20;
 
 pub(crate) const TEXT_FORMAT: Kernel = Kernel::scalar(|arguments, cx| {
@@ -28,7 +28,7 @@ pub(crate) const TEXT_FORMAT: Kernel = Kernel::scalar(|arguments, cx| {
 
 struct Writer<'a> {
     values: &'a [Datum],
-    /// Which value is the next that none has asked for by its number.
+    /// The index of the value that the next specifier without a position takes.
     next: usize,
     cx: &'a EvalContext,
 }
@@ -56,7 +56,7 @@ fn number(text: &str) -> Result<(Option<usize>, &str)> {
 }
 
 impl<'a> Writer<'a> {
-    /// Writes what stands behind a `%`; the rest of the template.
+    /// Writes the specifier that follows a `%`, and returns the rest of the template.
     fn specifier<'t>(&mut self, text: &'t str, out: &mut String) -> Result<&'t str> {
         if let Some(rest) = text.strip_prefix('%') {
             out.push('%');

@@ -26,7 +26,7 @@ by_row! {
     QUOTE_LITERAL(Text) -> Text = |text| Ok(literal(text));
 }
 
-/// The first letter of each word large, the others small.
+/// Converts the first letter of each word to upper case, and the others to lower case.
 fn initcap(text: &str) -> String {
     let mut is_inside = false;
     let mut out = String::with_capacity(text.len());
@@ -57,7 +57,7 @@ fn chr(code: i32) -> Result<String> {
     }
 }
 
-/// A text as a statement has it.
+/// Quotes a text as an SQL literal.
 fn literal(text: &str) -> String {
     let has_backslash = text.contains('\\');
     let mut out = String::from(if has_backslash { "E'" } else { "'" });
@@ -89,7 +89,8 @@ pub(crate) const QUOTE_NULLABLE: Kernel = Kernel::scalar(|arguments, cx| {
     })
 });
 
-/// `translate(text, from, to)`: each character of `from` becomes the one of `to` at its place, or goes.
+/// `translate(text, from, to)`: replaces each character of `from` with the corresponding one of
+/// `to`, or deletes it if there is none.
 pub(crate) const TRANSLATE: Kernel = Kernel::scalar(|arguments, cx| {
     let text = Text::of(&arguments[0]);
     let from: Vec<char> = Text::of(&arguments[1]).chars().collect();

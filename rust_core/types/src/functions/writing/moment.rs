@@ -39,7 +39,7 @@ pub(super) const EPOCH_JULIAN_DAY: i64 = 2_451_545;
 /// Characters of the longest name of a month or a day.
 const NAME_WIDTH: usize = 9;
 
-/// What is written: a reading of calendar and clock, or a length of time.
+/// The value to format: a date and time, or an interval.
 struct Moment {
     civil: Civil,
     hour: i64,
@@ -175,7 +175,7 @@ impl Moment {
             Field::ZoneName | Field::ZoneHour | Field::ZoneMinute | Field::ZoneOffset => {
                 self.zone(field, case, out);
             }
-            // A length of time may have no month, and no quarter then.
+            // An interval may have no month, and then no quarter.
             _ => {}
         }
         Ok(())
@@ -192,7 +192,7 @@ impl Moment {
         if self.is_length || year > 0 { year } else { 1 - year }
     }
 
-    /// The number that a field shows, if it is one, and how many digits it has at least.
+    /// The value of a numeric field and its minimum number of digits; `None` for other fields.
     fn number(&self, field: Field) -> Option<(i64, usize)> {
         let civil = &self.civil;
         let day_of_year = || civil.days() - days_of_civil(civil.year, 1, 1) + 1;
@@ -243,7 +243,7 @@ impl Moment {
         match field {
             Field::Month if is_tight => out.push_str(&month.to_string()),
             Field::Month => write!(out, "{month:02}").expect(TO_STRING),
-            // A length of time may have no month.
+            // An interval may have no month.
             _ if month == 0 => {}
             Field::MonthRoman => out.push_str(&padded(&in_case(ROMAN[at], case), 4)),
             Field::MonthShort => out.push_str(&in_case(&MONTHS[at][..3], case)),

@@ -12,7 +12,7 @@ const MICROS_PER_SECOND: i64 = 1_000_000;
 /// No date has a year beyond this, and sums of smaller ones do not overflow.
 const YEARS_MAX: i64 = 10_000_000;
 
-/// The fields that a text has given.
+/// The fields parsed from a text.
 #[derive(Default)]
 pub(super) struct Fields {
     year: i64,
@@ -87,8 +87,9 @@ impl Reader<'_> {
         self.rest = rest;
     }
 
-    /// Text of the template. A blank or a sign stands for any such character, or for none. Any other character
-    /// stands for one, unless more was skipped before. With `FX`, each stands for exactly one.
+    /// Consumes literal template text. A space or separator matches any such character, or none.
+    /// Any other character skips one, unless extra characters were skipped before. With `FX`, each
+    /// skips exactly one.
     fn text(&mut self, text: &str, is_quoted: bool, is_fixed: bool) {
         for character in text.chars() {
             let takes = if is_fixed {
@@ -146,7 +147,7 @@ impl Reader<'_> {
         self.store(field, value.into()).map(|()| length)
     }
 
-    /// Reads one of some words, each cut to `letters`, and returns its place among them.
+    /// Matches one of `words`, each truncated to `letters`, and returns its index.
     fn word<'w>(
         &mut self,
         words: impl IntoIterator<Item = &'w &'w str>,

@@ -13,9 +13,9 @@ pub(crate) enum Field {
     SecondOfDay,
     /// `MS`, `US`, `FF3`: digits of a fraction of a second.
     Fraction(usize),
-    /// `AM`, `PM`; with dots.
+    /// `AM`, `PM`; true for the forms with dots.
     HalfOfDay(bool),
-    /// `AD`, `BC`; with dots.
+    /// `AD`, `BC`; true for the forms with dots.
     Era(bool),
     /// `YYYY`, `YYY`, ..: how many digits.
     Year(usize),
@@ -65,7 +65,7 @@ pub(crate) enum Field {
     ZoneOffset,
 }
 
-/// How letters are written.
+/// The letter case of a printed word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Case {
     Upper,
@@ -76,21 +76,21 @@ pub(crate) enum Case {
 /// A piece of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Piece {
-    /// Text that stands for itself; whether it was in quotation marks.
+    /// Literal text, and whether it was quoted.
     Text(String, bool),
     Field {
         field: Field,
         /// Its keyword, in upper case.
         word: &'static str,
         case: Case,
-        /// `FM`: without blanks and zeros before it.
+        /// `FM`: no padding with spaces or zeros.
         is_tight: bool,
-        /// `TH`, `th`: with an ending behind the number.
+        /// `TH`, `th`: append an ordinal suffix.
         ending: Option<Case>,
     },
 }
 
-/// Words, the longer of those that begin alike first.
+/// The template keywords. A keyword comes before any other that is its prefix.
 #[rustfmt::skip] // As a table.
 const WORDS: &[(&str, Field)] = &[
     ("A.D.", Field::Era(true)), ("A.M.", Field::HalfOfDay(true)), ("AD", Field::Era(false)),
@@ -112,7 +112,8 @@ const WORDS: &[(&str, Field)] = &[
     ("YYY", Field::Year(3)), ("YY", Field::Year(2)), ("Y", Field::Year(1)),
 ];
 
-/// The word at the start of a text, large or small, or with a large first letter where it is a name.
+/// The keyword at the start of a text, in upper or lower case, or capitalized if it is a month or
+/// day name.
 fn word(text: &str) -> Option<(&'static str, Field, Case)> {
     WORDS.iter().find_map(|(word, field)| {
         let start = text.get(..word.len())?;

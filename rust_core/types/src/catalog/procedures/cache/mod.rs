@@ -1,4 +1,5 @@
-//! The functions of the `phantom` schema. Their names include it, so no other name finds them.
+//! The functions of the `phantom` schema. Their names include the schema, so unqualified names do
+//! not match them.
 
 use super::{Procedure, immutable, stable};
 use crate::TypeId as T;
