@@ -37,7 +37,7 @@ from phantomdb.core.resp import (
 )
 from phantomdb.core.security import KnownRole
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.caching.service")
 
 #: The pause after a background task has failed.
 RETRY_S = 1.0

@@ -21,7 +21,7 @@ from phantomdb.wire.messages import DiskReport, GroupReport, HandOver, Malformed
 from phantomdb.wire.search import SearchPart
 from phantomdb.wire.snapshots import SnapshotMessage
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.control")
 
 
 class Control:

@@ -34,7 +34,7 @@ from phantomdb.wire.messages import (
     Refusal,
 )
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.formation")
 
 #: The timeout of one probe.
 ASK_S = 2.0

@@ -19,7 +19,7 @@ from phantomdb.wire import messages
 from phantomdb.wire.membership import Join, NodeListUpdate
 from phantomdb.wire.messages import Hello, MalformedMessage, Message
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.greetings")
 
 #: Responds to a formation message. Raises `MalformedMessage` for any other.
 Answer = Callable[[Message], Message]

@@ -34,7 +34,7 @@ from phantomdb.wire import messages
 from phantomdb.wire.membership import NodeListUpdate
 from phantomdb.wire.messages import Hello, MalformedMessage, Message, Refusal
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.links")
 
 #: Streams of a pair of nodes.
 STREAMS = (0, 1)

@@ -27,7 +27,7 @@ from phantomdb.wire import messages
 from phantomdb.wire.membership import NodeListUpdate
 from phantomdb.wire.messages import Form, MalformedMessage
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.membership")
 
 
 class NotUpgraded(Refused):

@@ -28,7 +28,7 @@ from phantomdb.wire.snapshots import (
     SnapshotWanted,
 )
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.consensus.snapshots")
 
 #: How many snapshots a node installs at once, and how many it sends.
 TRANSFERS_MAX = 2

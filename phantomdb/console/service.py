@@ -36,7 +36,7 @@ from phantomdb.serve.admin.login import (
 )
 from phantomdb.serve.health import Health
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.console.service")
 
 POLICY = (
     "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; "

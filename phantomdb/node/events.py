@@ -58,7 +58,7 @@ from phantomdb.serve.admin.dispatch import AdminApi
 from phantomdb.session.decisions import Decisions
 from phantomdb.transactions.service import TransactionService
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.events")
 
 
 class ListenerEvents:

@@ -13,7 +13,7 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.cluster.membership import Membership
 from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.housekeeping")
 
 #: The interval between reads of the members' rows, and between checks for orphaned schemas.
 HOUSEKEEPING_S = 5.0

@@ -40,7 +40,7 @@ from phantomdb.node.stopping import Stopping
 from phantomdb.serve.admin.calls import Services
 from phantomdb.serve.admin.dispatch import AdminApi
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.launch")
 
 #: How often a starting node extends systemd's timeout, and by how much.
 EXTEND_EVERY_S, EXTENSION_S = 5.0, 60.0

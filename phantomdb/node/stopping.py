@@ -18,7 +18,7 @@ from phantomdb.base.settings import Limits
 from phantomdb.cluster.links import Links
 from phantomdb.core import Node, Reactor
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.stopping")
 
 #: How long the node tries to transfer its leaderships: one election timeout, which is enough for a
 #: healthy target to catch up.

@@ -22,7 +22,7 @@ from phantomdb.planning.plan import Query
 from phantomdb.session.numbers import ObjectNumbers
 from phantomdb.session.prefixes import PrefixBarrier
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.session.decisions")
 
 
 class Undecided(PhantomError, sqlstate="XX000"):

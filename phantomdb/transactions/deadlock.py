@@ -18,7 +18,7 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.core import Node
 from phantomdb.core.status import LockWait
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.transactions.deadlock")
 
 #: A collection that takes longer is given up: a leader is missing, and its locks are lost anyway.
 COLLECT_S = 2.0

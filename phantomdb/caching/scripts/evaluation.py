@@ -28,7 +28,7 @@ from phantomdb.caching.scripts.messages import Call, Done, Log, Resume, Start
 from phantomdb.caching.scripts.processes import LuaProcess
 from phantomdb.caching.store.keyspace import Keyspace
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.caching.scripts.evaluation")
 
 #: A script lets other tasks run at its first command after this time.
 _SLICE_S = 0.002

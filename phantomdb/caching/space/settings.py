@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from phantomdb.caching.store.sessions import Pool, text_rows
 from phantomdb.caching.store.tables import Tables, values_list
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.caching.space.settings")
 
 POLICIES = (
     "volatile-lru",

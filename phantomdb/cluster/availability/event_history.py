@@ -15,7 +15,7 @@ from phantomdb.cluster.availability.roster import Roster
 from phantomdb.cluster.journal import Entry, Journal
 from phantomdb.core import Node
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.availability.event_history")
 
 #: After this many lease promises without a leader, the quorum counts as lost.
 QUORUM_SUPPORTS = 4

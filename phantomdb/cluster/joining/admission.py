@@ -19,7 +19,7 @@ from phantomdb.wire import messages
 from phantomdb.wire.membership import Join, Welcome
 from phantomdb.wire.messages import Refusal
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.joining.admission")
 
 #: How long a member works on a request. The joiner repeats one that was not finished.
 ADMIT_S = 3.0

@@ -35,7 +35,7 @@ from phantomdb.wire import messages
 from phantomdb.wire.membership import Join
 from phantomdb.wire.messages import Form, MalformedMessage, Message, Probe, Refusal
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.joining.directory")
 
 
 class Joining:

@@ -20,7 +20,7 @@ from phantomdb.wire import messages
 from phantomdb.wire.membership import Beacon
 from phantomdb.wire.messages import MalformedMessage
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.joining.discovery")
 
 #: The interval between a member's beacons, and how long a joiner remembers one.
 BEACON_S = 0.5

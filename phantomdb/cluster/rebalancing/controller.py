@@ -22,7 +22,7 @@ from phantomdb.sharding.jobs import ClusterState, Job, Progress, Rebalancing
 from phantomdb.sharding.placement import Condition, Hosts, has_quorum
 from phantomdb.sharding.planner import Rules
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.rebalancing.controller")
 
 #: A job starts by itself once no node's condition has changed for this long, so that nodes which
 #: are started together get one plan.

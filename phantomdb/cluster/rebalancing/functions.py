@@ -27,7 +27,7 @@ from phantomdb.core.session_events import CallWanted
 from phantomdb.sharding.jobs import ClusterState, Progress
 from phantomdb.sharding.planner import THRESHOLD, Move, Rules
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.rebalancing.functions")
 
 Row = Sequence[str | None]
 #: The values that Citus's options may have. Shards always move online, and by size.

@@ -22,7 +22,7 @@ from phantomdb.scaling.planner import Plan, Situation, decide
 from phantomdb.scaling.policies import NODES_MIN, Mode
 from phantomdb.scaling.state import Action, Scaling, Stage, describe_change
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.cluster.scaling.controller")
 
 #: A decision stands at least this long, so that load near a mark does not flood the journal.
 STANDS_S = 10.0

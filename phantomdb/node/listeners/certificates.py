@@ -14,7 +14,7 @@ from phantomdb.base.errors import Refused, UsageError
 from phantomdb.base.settings import NodeSettings
 from phantomdb.core import Certified, Files, Reactor, Security
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.listeners.certificates")
 
 #: The interval between checks for changed files.
 LOOK_S = 5.0

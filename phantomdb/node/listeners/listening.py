@@ -18,7 +18,7 @@ from phantomdb.base.settings import NodeSettings, Slots
 from phantomdb.base.world import Address, Listener, World
 from phantomdb.core.events import AcceptFailed, DoorFull
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.listeners.listening")
 
 
 class PortInUse(InUse):

@@ -10,7 +10,7 @@ import trio
 
 from phantomdb.core.events import ClockChanged
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.logs.clocks")
 
 #: A wait up to this long is normal at startup, and is not logged as a warning.
 USUAL_WAIT_MS = 2_000

@@ -10,7 +10,7 @@ import trio
 from phantomdb.cluster.disks import Disks
 from phantomdb.core.events import DiskChanged
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.logs.disks")
 
 #: The interval between checks for a stalled disk.
 LOOK_S = 0.5

@@ -9,7 +9,7 @@ from dataclasses import asdict
 
 from phantomdb.core.events import SlowStatement
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.logs.statements")
 
 
 def log_slow(slow: SlowStatement) -> None:

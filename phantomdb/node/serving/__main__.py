@@ -28,7 +28,7 @@ def main() -> None:
         except* EOFError:
             pass
     except Exception:
-        logging.getLogger(__package__).exception("the serving process failed")
+        logging.getLogger("phantomdb.node.serving").exception("the serving process failed")
         sys.exit(1)
 
 

@@ -19,7 +19,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError, by_sqlstate
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.serving.calls")
 
 NOTE, CALL, RESULT, ERROR, BUG = range(5)
 #: The interval of the child's reports, which also show that it is not stuck.

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from phantomdb.caching.service import CacheService
     from phantomdb.search.node import NodeSearch
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.serving.child")
 
 
 class _Flusher(trio.abc.Instrument):

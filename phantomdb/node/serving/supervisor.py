@@ -26,7 +26,7 @@ from phantomdb.serve.search_metrics import SearchMetrics
 from phantomdb.wire.cache import CACHE
 from phantomdb.wire.search import SEARCH
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.node.serving.supervisor")
 
 #: The pause before a restart doubles within these bounds, unless the process had run for a while.
 BACKOFF_S_MIN, BACKOFF_S_MAX = 0.1, 5.0

@@ -22,7 +22,7 @@ from phantomdb.search.errors import SearchError, no_index
 from phantomdb.search.indexes.mapping import Definition
 from phantomdb.search.pacing import Pacer
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.search.indexes.catalog")
 
 SCHEMA = "es"
 _DATABASE = "postgres"

@@ -37,7 +37,7 @@ from phantomdb.search.shards.peers import Peers
 from phantomdb.search.shards.topology import Topology
 from phantomdb.serve.search_metrics import SearchMetrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.search.rest.service")
 
 #: The largest body after decompression. The reactor has the same limit before it.
 BODY_BYTES_MAX = 100 << 20

@@ -20,7 +20,7 @@ from phantomdb.search.values import Json
 from phantomdb.wire import messages
 from phantomdb.wire.search import SearchPart
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.search.shards.peers")
 
 #: The longest text that may share the stream of Raft's messages.
 _SMALL_BYTES = 16 << 10

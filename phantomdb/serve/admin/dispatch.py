@@ -41,7 +41,7 @@ from phantomdb.serve.changes import routes as changes
 from phantomdb.serve.health import Health
 from phantomdb.sharding.safety import CannotLeave
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.serve.admin.dispatch")
 
 ROUTES: Routes = (
     patroni.ROUTES

@@ -22,7 +22,7 @@ from phantomdb.serve.admin.calls import Call, Response, Routes, taken
 from phantomdb.serve.admin.login import QUORUM_WAIT_S, Power
 from phantomdb.serve.health import Health
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("phantomdb.serve.admin.patroni")
 
 #: The route that works without a quorum.
 STOP = ("POST", "/sigterm")
