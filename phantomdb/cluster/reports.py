@@ -14,10 +14,9 @@ import cbor2
 import trio
 
 from phantomdb.cluster.disks import Disks
+from phantomdb.consensus.members import Actual
 from phantomdb.core import GroupStatus, Node
 from phantomdb.core.status import Members
-from phantomdb.sharding.reconciler import actual_of
-from phantomdb.sharding.steps import Actual
 from phantomdb.wire import messages
 from phantomdb.wire.messages import GroupReport, LedGroup
 
@@ -27,6 +26,13 @@ REPORT_S = 0.5
 GATHER_S = 0.01
 #: A node that has not reported a group for this long no longer counts as its leader.
 STALE_S = 5.0
+
+
+def actual_of(group: GroupStatus) -> Actual:
+    """Return the state of a group that this node leads."""
+    ready = {it.node for it in group.members if it.is_caught_up and it.is_heard} | {group.leader}
+    voters, learners = frozenset(group.committed.voters), frozenset(group.committed.learners)
+    return Actual(group.leader, voters, learners, frozenset(ready))
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ import trio
 
 from phantomdb.base.errors import Refused
 from phantomdb.catalog.keys import FIRST_SHARD_SET, SYSTEM_GROUP
-from phantomdb.cluster.availability.candidates import as_leader
+from phantomdb.cluster.availability.candidates import Candidate, as_leader
 from phantomdb.cluster.availability.roster import Roster
 from phantomdb.cluster.rebalancing.controller import Controller
 from phantomdb.cluster.rebalancing.operations import Operations
@@ -19,7 +19,7 @@ from phantomdb.cluster.rebalancing.survey import Survey
 from phantomdb.node.housekeeping import Housekeeper
 from phantomdb.sharding import leaders
 from phantomdb.sharding.groups import ShardGroups
-from phantomdb.sharding.leaders import Candidate, LeaderBalancer
+from phantomdb.sharding.leaders import LeaderBalancer
 from phantomdb.sharding.reconciler import Reconciler
 
 #: The interval of a task that has nothing to do, and of one that watches for changes.

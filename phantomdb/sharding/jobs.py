@@ -11,10 +11,10 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from phantomdb.catalog.keys import ROWS_GROUP
+from phantomdb.consensus.members import Actual
 from phantomdb.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.sharding.planner import Move, Rules, apply, plan
 from phantomdb.sharding.policy import DEFAULT_POLICY, Policy
-from phantomdb.sharding.steps import Actual
 
 #: How many copies a node receives at once.
 INCOMING_MAX = 2

@@ -10,12 +10,12 @@ been due for a while, and repeated moves to one member wait longer each time.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
 from math import inf
 
 import trio
 
 from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.cluster.availability.candidates import Candidate
 from phantomdb.consensus.elections import succession
 from phantomdb.core import Node
 from phantomdb.sharding.placement import Placement
@@ -26,19 +26,6 @@ SETTLE_S = 2.0
 SETTLE_S_MAX = 300.0
 #: The wait is reset once no move to a member was needed for this much longer than the wait.
 CALM_S = 60.0
-
-
-@dataclass(frozen=True, slots=True)
-class Candidate:
-    """A member as a possible leader."""
-
-    node: int
-    #: It serves, is not stopping or tagged `nofailover`, and its disk answers and has space.
-    is_eligible: bool
-    #: Lag only delays a move to it. If lag took groups away, every burst of writes would.
-    has_caught_up: bool
-    #: Whether it is in the preferred region.
-    is_preferred: bool = False
 
 
 def preferred_leader(

@@ -12,21 +12,15 @@ import trio
 
 from phantomdb.base.errors import Refused
 from phantomdb.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.cluster.reports import actual_of
 from phantomdb.core import GroupStatus, Node
 from phantomdb.core.status import Step
 from phantomdb.sharding.placement import Condition, Hosts
-from phantomdb.sharding.steps import Action, Actual, Wanted, next_step
+from phantomdb.sharding.steps import Action, Wanted, next_step
 from phantomdb.sharding.store import PlacementStore
 
 #: The least time between two transfers of one group. Each attempt pauses the group's writes.
 TRANSFER_AGAIN_S = 2.0
-
-
-def actual_of(group: GroupStatus) -> Actual:
-    """Return the state of a group that this node leads."""
-    ready = {it.node for it in group.members if it.is_caught_up and it.is_heard} | {group.leader}
-    voters, learners = frozenset(group.committed.voters), frozenset(group.committed.learners)
-    return Actual(group.leader, voters, learners, frozenset(ready))
 
 
 class Reconciler:

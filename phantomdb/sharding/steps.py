@@ -7,6 +7,7 @@ a move never lowers the number of current copies. The core checks each step agai
 from dataclasses import dataclass
 from enum import StrEnum
 
+from phantomdb.consensus.members import Actual
 from phantomdb.sharding.placement import COPIES
 
 
@@ -27,22 +28,6 @@ class Wanted:
     voters: frozenset[int]
     learners: frozenset[int] = frozenset()
     leader: int = 0
-
-
-@dataclass(frozen=True, slots=True)
-class Actual:
-    """A group's committed members, as its leader sees them."""
-
-    leader: int
-    voters: frozenset[int]
-    learners: frozenset[int]
-    #: The members that have caught up, the leader included.
-    ready: frozenset[int]
-
-    @property
-    def nodes(self) -> frozenset[int]:
-        """Voters and learners."""
-        return self.voters | self.learners
 
 
 def next_step(wanted: Wanted, actual: Actual) -> tuple[Action, int] | None:

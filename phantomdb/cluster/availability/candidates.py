@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from phantomdb.cluster.availability.roster import Seen
-from phantomdb.sharding.leaders import Candidate
 
 #: A member with more lag than this has lost contact with its leaders.
 LAG_MS_MAX = 5_000
@@ -20,6 +19,19 @@ class Choice:
 
     chosen: Seen | None
     rejected: dict[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """A member as a possible leader."""
+
+    node: int
+    #: It serves, is not stopping or tagged `nofailover`, and its disk answers and has space.
+    is_eligible: bool
+    #: Lag only delays a move to it. If lag took groups away, every burst of writes would.
+    has_caught_up: bool
+    #: Whether it is in the preferred region.
+    is_preferred: bool = False
 
 
 def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: int) -> Choice:
