@@ -16,8 +16,8 @@ from kit.lending import lent_cluster
 from kit.servers import has_postgres, postgres
 from kit.spread import start_shard_groups
 
-from phantomdb.client import processes
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools import processes
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 ALL_LISTENERS = {"serves_resp": True, "serves_search": True}
 

@@ -6,7 +6,7 @@ import time
 
 import psycopg
 
-from phantomdb.demo import flights
+from phantomdb.tools.demo import flights
 
 #: Rows that the file's reader gives at a time.
 BATCH_ROWS = 10_000

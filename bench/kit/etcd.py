@@ -27,8 +27,8 @@ from kit.acks import EVERY_S, Acks
 from kit.pgbench import Ran
 
 from phantomdb.base.world import Address
-from phantomdb.client.processes import free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import free_ports
 
 SOURCE = Path(__file__).parent.parent / "peers" / "etcd"
 PROGRAM = Path.home() / ".cache" / "phantomdb" / "peers" / "etcd"

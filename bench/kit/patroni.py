@@ -19,8 +19,8 @@ from kit.etcd import Etcd
 from kit.servers import POSTGRES_BIN
 
 from phantomdb.base.world import Address
-from phantomdb.client.processes import free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import free_ports
 
 PYTHON = "/usr/bin/python3"
 PACKAGES = ("patroni[etcd3]==4.1.5", "psycopg[binary]")

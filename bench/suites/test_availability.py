@@ -31,10 +31,11 @@ from kit.writer import PATIENCE_S, writing
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from phantomdb.base.world import Address
-from phantomdb.client import haproxy, view
+from phantomdb.client import view
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools import haproxy
+from phantomdb.tools.processes import NodeProcess, free_ports
 
 RUNS = int(os.environ.get("PHANTOMDB_BENCH_RUNS", "10"))
 SECONDS = int(os.environ.get("PHANTOMDB_BENCH_S", "5"))

@@ -39,7 +39,7 @@ from kit.table import Cell, figures, row, times_figures, times_row
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from phantomdb.base.world import Address
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 ROUNDS = 3
 SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))

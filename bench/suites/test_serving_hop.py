@@ -19,7 +19,7 @@ from kit.search import client_of, corpus, load, send
 from kit.searching import QUERIES, hammer
 from kit.targets import verdict
 
-from phantomdb.client.processes import COMMAND
+from phantomdb.tools.processes import COMMAND
 
 BEFORE = os.environ.get("PHANTOMDB_BENCH_BEFORE", "")
 ROUNDS = int(os.environ.get("PHANTOMDB_BENCH_ROUNDS", "5"))

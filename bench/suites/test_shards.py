@@ -28,8 +28,8 @@ from kit.spread import start_shard_groups, wait_spread
 from kit.table import times_figures, times_row
 from kit.targets import verdict
 
-from phantomdb.client.processes import Cluster
-from phantomdb.demo.flights import FLIGHTS
+from phantomdb.tools.demo.flights import FLIGHTS
+from phantomdb.tools.processes import Cluster
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -21,8 +21,8 @@ from kit.gauges import MIB, folder_bytes
 from kit.steady import settled
 from pytest_benchmark.fixture import BenchmarkFixture
 
-from phantomdb.client.processes import Cluster
-from phantomdb.demo.sessions import Connection
+from phantomdb.tools.demo.sessions import Connection
+from phantomdb.tools.processes import Cluster
 
 SECONDS = int(os.environ.get("PHANTOMDB_SPACE_S", "1800"))
 TABLES = 10

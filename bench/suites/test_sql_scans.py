@@ -16,7 +16,7 @@ from kit.endpoints import PEER, Endpoint, connect, peer_endpoint, three_endpoint
 from kit.table import times_figures, times_row
 from pytest_benchmark.fixture import BenchmarkFixture
 
-from phantomdb.demo import flights
+from phantomdb.tools.demo import flights
 
 ROUNDS = 7
 #: How often the flights are copied in.

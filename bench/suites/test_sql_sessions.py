@@ -25,7 +25,7 @@ from kit.pgbench import pgbench
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from phantomdb.client import view
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 ROUNDS = 3
 BUSY = 2_000

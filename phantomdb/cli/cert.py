@@ -11,10 +11,10 @@ import click
 
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.base.settings import NodeSettings
-from phantomdb.certificates import folders
-from phantomdb.certificates.signing import Authority
 from phantomdb.cli.output import TerminalOutput
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.certificates import folders
+from phantomdb.tools.certificates.signing import Authority
 
 USAGE, REFUSED = 2, 3
 #: Ten years, since every certificate must be reissued when the authority expires.

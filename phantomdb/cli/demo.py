@@ -10,7 +10,7 @@ from click.core import ParameterSource
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.cli.output import TerminalOutput
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
 
 FAILED, REFUSED, INTERRUPTED = 1, 3, 130
 
@@ -114,7 +114,7 @@ def demo(
                 hint="In a clone of PhantomDB, run: pip install '.[demo]'",
             )
         # Only now, so that `phantomdb --help` works where psycopg is missing.
-        from phantomdb.demo.run import Demo, Plan  # noqa: PLC0415
+        from phantomdb.tools.demo.run import Demo, Plan  # noqa: PLC0415
 
         plan = Plan(int(nodes), load, trouble != "none", keep, directory, rows, add_node)
         failed = Demo(plan, output, world.clock, world.random).run()

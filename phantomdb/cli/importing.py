@@ -13,11 +13,11 @@ import click
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.cli.output import TerminalOutput
-from phantomdb.importing.layout import find_layout, known_names
-from phantomdb.importing.options import Options
-from phantomdb.importing.plan import Plan, make_plan
-from phantomdb.importing.source import open_source
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.importing.layout import find_layout, known_names
+from phantomdb.tools.importing.options import Options
+from phantomdb.tools.importing.plan import Plan, make_plan
+from phantomdb.tools.importing.source import open_source
 
 #: Progress is reported after this many rows.
 _STEP_ROWS = 1_000
@@ -145,7 +145,7 @@ def _run(
     import psycopg
 
     from phantomdb.client.dsn import conninfo, parse
-    from phantomdb.importing.load import find_target, load
+    from phantomdb.tools.importing.load import find_target, load
 
     outcome = "Nothing was imported."
     try:

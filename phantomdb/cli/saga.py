@@ -22,10 +22,10 @@ import trio
 
 from phantomdb.base.errors import PhantomError, Refused, UnknownOutcome, UsageError
 from phantomdb.cli.output import TerminalOutput
-from phantomdb.node.world import RealWorld
 from phantomdb.sagas import loading
 from phantomdb.sagas.errors import NoSuchSaga
 from phantomdb.sagas.machine import State
+from phantomdb.server.node.world import RealWorld
 
 # Modules that need psycopg are imported by the commands, so that --help works without it.
 if TYPE_CHECKING:

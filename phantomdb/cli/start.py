@@ -24,8 +24,8 @@ from phantomdb.base.settings import (
 )
 from phantomdb.base.world import Address
 from phantomdb.cli import config_file
-from phantomdb.node.logs import to_stderr
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.logs import to_stderr
+from phantomdb.server.node.world import RealWorld
 
 _UNITS = {
     "": 1,
@@ -478,8 +478,8 @@ def _run(settings: NodeSettings, world: RealWorld, ready_fd: int) -> None:
     """Load the node and run it. Help and usage errors do not wait for these imports."""
     # Modules live as long as the process, so the collector need never scan their objects.
     gc.disable()
-    from phantomdb.node.exits import exit_code  # noqa: PLC0415
-    from phantomdb.node.launch import Launcher  # noqa: PLC0415
+    from phantomdb.server.node.exits import exit_code  # noqa: PLC0415
+    from phantomdb.server.node.launch import Launcher  # noqa: PLC0415
 
     gc.freeze()
     gc.enable()

@@ -13,7 +13,7 @@ from phantomdb.base.world import Address
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.client import view
 from phantomdb.client.view import ClusterView, Member
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
 
 #: Where `phantomdb start` listens by default.
 _DEFAULT_ADDRESS = "127.0.0.1:5434"

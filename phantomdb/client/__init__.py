@@ -1,5 +1,5 @@
-"""Code that uses a cluster from outside: the client library, node processes and the admin API.
+"""Code that uses a cluster from outside: the client library and the admin API's client.
 
-`transactions`, `pool`, `dsn` and `errors` are the library behind `phantomdb.connect`. The other
-modules serve the demo, the operator commands and the tests. None of them knows a node's internals.
+`transactions`, `pool`, `dsn` and `errors` are the library behind `phantomdb.connect`. `admin` and
+`view` serve the feed, the tools and the operator commands. None of them knows a node's internals.
 """

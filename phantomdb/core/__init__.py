@@ -1,7 +1,7 @@
 """The only interface to the Rust extension: commands, events, replies and errors.
 
 Data crosses it in batches (bytes, ints and lists of them), never row by row. Errors from the core
-are raised as `PhantomError`.
+are raised as `PhantomError`. `messages` encodes the control messages that nodes send each other.
 """
 
 from phantomdb.core.node import Node, claim

@@ -3,7 +3,7 @@
 import pytest
 from kit.resp import Raw
 
-from phantomdb.caching import limits
+from phantomdb.server.redis import limits
 
 LONG_KEY = b"k" * (limits.KEY_BYTES_MAX + 1)
 

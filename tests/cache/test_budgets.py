@@ -5,7 +5,7 @@ import socket
 import pytest
 from kit.resp import Raw, frame
 
-from phantomdb.caching import limits
+from phantomdb.server.redis import limits
 
 BLOB = bytes(1 << 20)
 TOO_LARGE = "-ERR the request needs more than 256 MiB of memory; nothing was changed"

@@ -8,7 +8,7 @@ from kit.cluster import running_cluster
 from kit.drawn_commands import FAMILIES, draw, large_collections
 from kit.resp import Raw, redis_server
 
-from phantomdb.client.processes import COMMAND
+from phantomdb.tools.processes import COMMAND
 
 #: The sequences of each slow test.
 SEEDS = int(os.environ.get("PHANTOM_SEEDS", "8"))

@@ -9,7 +9,7 @@ from kit.cluster import running_cluster, session, wait_until
 from kit.gauges import metric
 from kit.resp import Raw
 
-from phantomdb.caching.scripts.processes import PROCESSES_MAX
+from phantomdb.server.redis.scripts.processes import PROCESSES_MAX
 
 #: Backtracks inside Lua's matcher, which is C, for years.
 ENDLESS = "return ('a'):rep(1e5):find('.-.-.-.-b')"
@@ -19,7 +19,7 @@ def lua_processes(node):
     found = []
     for child in psutil.Process(node.pid).children(recursive=True):
         with suppress(psutil.Error):
-            if "phantomdb.caching.scripts.child" in child.cmdline():
+            if "phantomdb.server.redis.scripts.child" in child.cmdline():
                 found.append(child)
     return found
 

@@ -6,7 +6,7 @@ import pytest
 from kit.cluster import running_cluster, wait_until
 from kit.resp import Raw, login_role, without_connect
 
-from phantomdb.serve.admin.login import APART_S
+from phantomdb.server.admin.login import APART_S
 
 
 @pytest.fixture

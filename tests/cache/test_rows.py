@@ -9,9 +9,9 @@ from kit.certified import certified_cluster, made_certificates
 from kit.cluster import wait_until
 from kit.resp import Raw, client, login_role, memory_limit
 
-from phantomdb.caching.store.tables import SHARDS, shard_of
-from phantomdb.client.processes import free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.server.redis.store.tables import SHARDS, shard_of
+from phantomdb.tools.processes import free_ports
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of
 from kit.databases import Database, fresh_database
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 OURS = ["one node", "a follower of three"]
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from kit.cluster import ROWS_GROUP, leader_of
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 SITE = Path(__file__).parents[1] / "kit" / "django_site.py"
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from phantomdb.client.processes import Cluster
+from phantomdb.tools.processes import Cluster
 
 PAGES = sorted((Path(__file__).parents[2] / "docs" / "guide").glob("*.md"))
 CODE = re.compile(r"^```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)

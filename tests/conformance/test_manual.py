@@ -6,7 +6,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from phantomdb.client.processes import Cluster
+from phantomdb.tools.processes import Cluster
 
 DOCS = Path(__file__).parents[2] / "docs"
 SQL = re.compile(r"^```sql\n(.*?)^```$", re.MULTILINE | re.DOTALL)

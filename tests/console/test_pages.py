@@ -16,7 +16,7 @@ from kit.console import MARKUP, PAGES, fetch, lock_wait, operations
 from kit.resp import login_role, without_connect
 from psycopg.errors import DuplicateObject
 
-from phantomdb.console import pages
+from phantomdb.server.console import pages
 
 
 def text_of(node, page, **headers):

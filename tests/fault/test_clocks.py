@@ -23,7 +23,7 @@ from kit.steady import settled
 
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 HOUR_S = 3_600.0
 #: How long a clock is wrong, and how long all is watched when it is right again, in seconds.

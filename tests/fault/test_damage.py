@@ -22,9 +22,9 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_caught_up, wait_until
 from kit.steady import settled
 
-from phantomdb.client.processes import Cluster, NodeFailed, NodeProcess
-from phantomdb.demo.sessions import Connection
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.demo.sessions import Connection
+from phantomdb.tools.processes import Cluster, NodeFailed, NodeProcess
 
 #: So little that two megabytes of rows fill a memtable.
 MEMORY_BYTES = 16 << 20

@@ -21,9 +21,9 @@ from kit.gauges import metric
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
 from phantomdb.client import view
-from phantomdb.client.processes import COMMAND, NodeProcess
-from phantomdb.demo.sessions import Connection
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.demo.sessions import Connection
+from phantomdb.tools.processes import COMMAND, NodeProcess
 
 pytestmark = pytest.mark.timed
 

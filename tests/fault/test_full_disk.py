@@ -27,7 +27,7 @@ from kit.ledger import TRANSIENT, Clients, Ledger, check, prepare
 from kit.steady import settled
 
 from phantomdb.client import view
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 NAMES = ["n1", "n2", "n3"]
 MIB = 1 << 20

@@ -28,7 +28,7 @@ from kit.gauges import metric
 from kit.shims.troubled import Trouble
 
 from phantomdb.client import view
-from phantomdb.client.processes import STOP_S, Cluster, NodeProcess
+from phantomdb.tools.processes import STOP_S, Cluster, NodeProcess
 
 #: Longer than any test runs, in milliseconds.
 FOR_EVER_MS = 600_000

@@ -10,7 +10,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
 from kit.ledger import TRANSIENT
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 ACCOUNTS = 8
 BALANCE = 1_000

@@ -17,7 +17,7 @@ from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_un
 from kit.gauges import metric
 from kit.steady import settled
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 ROUNDS = int(os.environ.get("PHANTOM_KILLS", "4"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))

@@ -27,8 +27,8 @@ from kit.gauges import metric
 from kit.steady import settled
 
 from phantomdb.client import view
-from phantomdb.client.processes import Cluster, NodeProcess
-from phantomdb.demo import flights
+from phantomdb.tools.demo import flights
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 JOIN_S = int(os.environ.get("PHANTOM_JOIN_S", "8"))
 FLIGHTS = int(os.environ.get("PHANTOM_FLIGHTS", "60000"))

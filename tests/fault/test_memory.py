@@ -22,8 +22,8 @@ from kit.frontend import Frontend, query
 from kit.gauges import MIB, folder_bytes, metric, resident_mib
 from kit.steady import settled
 
-from phantomdb.client.processes import Cluster, NodeProcess
-from phantomdb.demo.sessions import Connection
+from phantomdb.tools.demo.sessions import Connection
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 LOAD_MIB = int(os.environ.get("PHANTOM_LOAD_MIB", "200"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))

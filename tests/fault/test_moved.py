@@ -19,8 +19,8 @@ from kit.certified import Made, made_certificates
 from kit.cluster import wait_until
 
 from phantomdb.base.world import Address
-from phantomdb.client.processes import COMMAND, NodeProcess
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import COMMAND, NodeProcess
 
 pytestmark = pytest.mark.slow
 

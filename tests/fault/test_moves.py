@@ -13,7 +13,7 @@ from kit.bank import Books, Tellers, audit, open_bank
 from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster, session
 from kit.rebalancing import copies, run, wait_moved, wait_moving, wait_no_strays
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 SECONDS = int(os.environ.get("PHANTOM_PGBENCH_S", "0"))
 SCRIPTS = ("select-only", "simple-update", "tpcb-like")

@@ -19,7 +19,7 @@ import psycopg
 import pytest
 from kit.cluster import running_cluster, session
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 KILLS = int(os.environ.get("PHANTOM_KILLS", "4"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))

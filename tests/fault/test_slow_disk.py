@@ -26,7 +26,7 @@ from kit.shims.troubled import Trouble, build_slow_sync
 from kit.steady import settled
 
 from phantomdb.client import view
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: How long a process may take to do next to nothing, in seconds.
 PATIENCE_S = 30.0

@@ -27,8 +27,8 @@ from kit.frontend import Frontend, query
 from kit.gauges import MIB, metric, resident_mib
 from kit.steady import settled
 
-from phantomdb.client.processes import Cluster, NodeProcess
-from phantomdb.demo.sessions import Connection
+from phantomdb.tools.demo.sessions import Connection
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 CLIENTS = int(os.environ.get("PHANTOM_SQL_CLIENTS", "24"))
 ROWS = int(os.environ.get("PHANTOM_SQL_ROWS", "50000"))

@@ -14,7 +14,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.gauges import metric
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 pytestmark = pytest.mark.timed
 

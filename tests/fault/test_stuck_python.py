@@ -14,7 +14,7 @@ from kit.gauges import metric
 from kit.steady import settled
 from kit.stuck_node import Stuck
 
-from phantomdb.client.processes import Cluster
+from phantomdb.tools.processes import Cluster
 
 #: Statements of each kind, through each node.
 STATEMENTS = 50

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 
-from phantomdb.client.processes import NodeProcess
-from phantomdb.cluster.orphaned_schemas import GIVEN_UP_S
+from phantomdb.control.cluster.orphaned_schemas import GIVEN_UP_S
+from phantomdb.tools.processes import NodeProcess
 
 LEFT = "SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'pg\\_temp\\_%'"
 

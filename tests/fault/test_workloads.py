@@ -17,7 +17,7 @@ from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_ready, wait
 from kit.crates import DRIVEN_BY_PYTHON, programs
 from kit.gauges import metric
 
-from phantomdb.client.processes import Cluster
+from phantomdb.tools.processes import Cluster
 
 ROUNDS = int(os.environ.get("PHANTOM_KILLS", "2"))
 SEED = os.environ.get("PHANTOM_SEED", "1")

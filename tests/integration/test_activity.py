@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from kit.cluster import session, wait_until
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 Connection = psycopg.Connection[Any]
 

@@ -18,8 +18,8 @@ from kit.console import fetch
 
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import NodeProcess
-from phantomdb.serve.admin.dispatch import ROUTES
+from phantomdb.server.admin.dispatch import ROUTES
+from phantomdb.tools.processes import NodeProcess
 
 PASSWORD = "a wörd: of theirs"
 #: Each has one power more than the one before.

@@ -12,7 +12,7 @@ import pytest
 from kit.cluster import session
 from kit.frontend import Frontend
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 Connection = psycopg.Connection[Any]
 

@@ -18,12 +18,12 @@ from kit.rebalancing import wait_moved
 from kit.search import client_of, corpus, load
 from kit.spread import distribute
 
-from phantomdb.backup.chains import shown
-from phantomdb.backup.copying import Copier
-from phantomdb.backup.folder import Folder
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source
+from phantomdb.tools.backup.chains import shown
+from phantomdb.tools.backup.copying import Copier
+from phantomdb.tools.backup.folder import Folder
 
 
 @dataclass

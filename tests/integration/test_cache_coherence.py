@@ -19,7 +19,7 @@ from kit.lending import three_of
 from kit.named import TARGET
 from kit.resp import client, login_role, memory_limit
 
-from phantomdb.caching.space.settings import POLICIES
+from phantomdb.server.redis.space.settings import POLICIES
 
 pytestmark = [pytest.mark.redis, pytest.mark.portable(listener="resp")]
 

@@ -3,7 +3,7 @@
 from kit.frontend import Frontend
 from kit.steady import LEADER_CHANGED, lift_timeout, settled, undisturbed
 
-from phantomdb.client.processes import Cluster
+from phantomdb.tools.processes import Cluster
 
 
 def exists(db: Frontend) -> bool:

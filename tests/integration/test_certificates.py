@@ -26,7 +26,7 @@ from kit.frontend import Frontend, query, startup
 from kit.gauges import answer_of
 from psycopg.rows import TupleRow
 
-from phantomdb.client.processes import COMMAND, NodeProcess
+from phantomdb.tools.processes import COMMAND, NodeProcess
 
 SSL = struct.pack("!ii", 8, 80_877_103)
 #: What is asked in a connection of its own, to find out whether it is one.

@@ -5,7 +5,7 @@ import struct
 import pytest
 from kit.frontend import Frontend
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 IN, OUT = "COPY copied FROM STDIN", "COPY copied TO STDOUT"
 #: Statements, each with its input.

@@ -11,7 +11,7 @@ from kit.cluster import ROWS_GROUP, leader_of
 from kit.frontend import SYNC, Answer, Frontend, bind, describe, execute, parse
 from kit.steady import settled, undisturbed
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 #: Some 10^13 steps.
 ENDLESS = "repeat($1::text, 10000000) LIKE '%' || repeat($1::text, 2000000) || 'b'"

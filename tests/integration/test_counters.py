@@ -8,7 +8,7 @@ from kit.cluster import running_cluster, wait_until
 from kit.frontend import TERMINATE, Frontend
 from kit.gauges import metric
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 
 def ended(node: NodeProcess, why: str) -> int:

@@ -6,7 +6,7 @@ import psycopg
 import pytest
 from kit.frontend import SYNC, Frontend, bind, execute, parse
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 
 def test_rows_that_wait_for_their_cursor_are_within_the_memory_of_statements(

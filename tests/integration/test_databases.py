@@ -9,7 +9,7 @@ import psycopg
 import pytest
 from kit.cluster import running_cluster, wait_until
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 Connection = psycopg.Connection[Any]
 

@@ -14,7 +14,7 @@ from kit.cluster import session
 from kit.frontend import Frontend
 from kit.steady import settled, undisturbed
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 ROWS = "(1, 1, 'a', true), (2, 2, 'b', false), (3, NULL, NULL, NULL)"
 BESIDE = "CREATE TABLE IF NOT EXISTS beside (id int4 PRIMARY KEY)"

@@ -33,7 +33,7 @@ from psycopg import errors
 from psycopg.types.json import Jsonb
 from psycopg_pool import ConnectionPool
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 pytestmark = pytest.mark.portable
 

@@ -35,7 +35,7 @@ from kit.steady import settled
 from kit.steady import settled as steady
 from kit.waiting import result
 
-from phantomdb.cluster.availability.roster import AWAY
+from phantomdb.control.cluster.availability.roster import AWAY
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 

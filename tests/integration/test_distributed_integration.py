@@ -41,7 +41,7 @@ from kit.spread import shard_of
 from kit.steady import settled
 
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import COMMAND, NodeProcess
+from phantomdb.tools.processes import COMMAND, NodeProcess
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

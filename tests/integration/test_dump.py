@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from kit.cluster import running_cluster
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: A bit of everything that a database has: defaults, sequences, identity, constraints, odd names.
 DATABASE = r"""

@@ -4,7 +4,7 @@ import subprocess
 
 from kit.databases import Database, fresh_database
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 TABLES = """
 CREATE EXTENSION "uuid-ossp";

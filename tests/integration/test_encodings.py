@@ -7,7 +7,7 @@ import pytest
 from kit.cluster import session
 from psycopg import errors
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 Connection = psycopg.Connection[tuple[object, ...]]
 #: PostgreSQL's name, Python's, and all characters beyond ASCII.

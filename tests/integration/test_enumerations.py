@@ -8,7 +8,7 @@ import pytest
 from kit.cluster import session
 from psycopg import errors
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 
 @pytest.fixture(autouse=True)

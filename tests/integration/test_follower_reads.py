@@ -7,7 +7,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
 from psycopg import Connection, errors
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 #: Commits that are looked for at once on another node: it applies most of them a moment later.
 COMMITS = 60

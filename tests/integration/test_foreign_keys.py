@@ -10,7 +10,7 @@ import psycopg
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 PARENTS = 8
 STATEMENTS = 300

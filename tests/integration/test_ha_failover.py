@@ -34,11 +34,11 @@ from psycopg_pool import ConnectionPool
 
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
-from phantomdb.client.haproxy import Fronts, servers_up
-from phantomdb.client.processes import COMMAND, Cluster, NodeProcess
 from phantomdb.client.view import Unreachable
-from phantomdb.demo.sessions import Connection, connect
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.demo.sessions import Connection, connect
+from phantomdb.tools.haproxy import Fronts, servers_up
+from phantomdb.tools.processes import COMMAND, Cluster, NodeProcess
 
 SPLITS = int(os.environ.get("PHANTOM_SPLITS", "1"))
 Record = Callable[[str, object], None]

@@ -25,7 +25,7 @@ from kit.frontend import (
 from kit.gauges import metric
 from kit.steady import LEADER_CHANGED, settled
 
-from phantomdb.client.processes import Cluster
+from phantomdb.tools.processes import Cluster
 
 #: 10^12 rows: it does not end before it is cancelled, however slow the rest is.
 LONG = "SELECT count(*) FROM loaded a, loaded b, loaded c, loaded d, loaded e, loaded f"

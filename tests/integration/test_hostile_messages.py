@@ -23,7 +23,7 @@ from kit.frontend import (
 )
 from kit.steady import lift_timeout
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 
 @pytest.fixture

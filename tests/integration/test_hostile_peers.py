@@ -31,10 +31,10 @@ from kit.steady import settled
 
 from phantomdb.base.world import Address
 from phantomdb.client import view
-from phantomdb.client.processes import Cluster, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
-from phantomdb.wire import messages
-from phantomdb.wire.messages import DiskReport, Hello, Message, Refusal
+from phantomdb.core import messages
+from phantomdb.core.messages import DiskReport, Hello, Message, Refusal
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import Cluster, NodeProcess, free_ports
 
 #: The start that a forged peer says it is, far behind those of real ones.
 FORGED_START = 1_000

@@ -20,8 +20,8 @@ from kit.peers import Founding
 
 from phantomdb.base.world import Address
 from phantomdb.client import view
-from phantomdb.client.processes import COMMAND, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import COMMAND, NodeProcess, free_ports
 
 #: Small enough that a few writes make new files.
 MEMORY_BYTES = 16 << 20

@@ -10,8 +10,8 @@ import pytest
 from kit.cluster import running_cluster, wait_until
 from kit.frontend import Frontend
 
-from phantomdb.client.processes import COMMAND, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import COMMAND, NodeProcess, free_ports
 
 #: How long a node may take to refuse, in seconds.
 REFUSE_S = 45

@@ -10,7 +10,7 @@ from kit.cluster import session
 from kit.frontend import Frontend
 from kit.steady import settled
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 Connection = psycopg.Connection[Any]
 

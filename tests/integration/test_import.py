@@ -7,7 +7,7 @@ from click.testing import CliRunner, Result
 from kit.cluster import session
 
 from phantomdb.cli import main
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 
 def run(node: NodeProcess, *arguments: str | Path, given: bytes | None = None) -> Result:

@@ -16,8 +16,8 @@ from kit.waiting import result
 
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import Cluster, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import Cluster, NodeProcess, free_ports
 
 WORLD = RealWorld.make()
 

@@ -25,8 +25,8 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from phantomdb.base.world import Address
-from phantomdb.client.processes import COMMAND, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import COMMAND, NodeProcess, free_ports
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from kit.cluster import session
 from kit.databases import Database, fresh_database
 from kit.frontend import Frontend
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 Connection = psycopg.Connection[Any]
 WAIT_S = 60

@@ -7,7 +7,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
 from kit.waiting import Connection, connections, result
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 LEVELS = ["REPEATABLE READ", "SERIALIZABLE"]
 REWRITES = [

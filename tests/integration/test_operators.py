@@ -34,8 +34,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import COMMAND, Cluster, NodeProcess
-from phantomdb.demo.sessions import connect
+from phantomdb.tools.demo.sessions import connect
+from phantomdb.tools.processes import COMMAND, Cluster, NodeProcess
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
 

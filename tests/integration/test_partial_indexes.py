@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from kit.cluster import session
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 WRITERS = 6
 ROUNDS = 30

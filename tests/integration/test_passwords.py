@@ -16,7 +16,7 @@ from kit.certified import Made, certified_cluster, made_certificates
 from kit.frontend import startup
 from psycopg.rows import TupleRow
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: How long a program may take, in seconds.
 PATIENCE_S = 45

@@ -6,7 +6,7 @@ import pytest
 from kit.cluster import session
 from kit.waiting import Connection, connections, result
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ import pytest
 from kit.cluster import running_cluster
 from psycopg import errors
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: Views, and then changes of all that they name.
 VIEWS = """

@@ -8,7 +8,7 @@ from kit.cluster import wait_until
 from psycopg.errors import InsufficientPrivilege
 from psycopg.rows import TupleRow
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 TABLE = "rights_kept"
 

@@ -7,7 +7,7 @@ import psycopg
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, session
 
-from phantomdb.client.processes import Cluster
+from phantomdb.tools.processes import Cluster
 
 Ask = Callable[[str], list[tuple[object, ...]]]
 

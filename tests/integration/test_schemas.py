@@ -8,7 +8,7 @@ import pytest
 from kit.cluster import session
 from psycopg import errors
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 
 def left_in(db: psycopg.Connection[Any], schema: str) -> list[str]:

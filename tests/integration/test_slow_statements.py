@@ -10,7 +10,7 @@ import pytest
 from kit.cluster import running_cluster, session, wait_until
 from kit.gauges import metric
 
-from phantomdb.client.processes import COMMAND, NodeProcess
+from phantomdb.tools.processes import COMMAND, NodeProcess
 
 #: So many rows by so many and again: seconds of work, of which it is given one.
 JOIN = "SELECT count(*) FROM slow a, slow b, slow c WHERE a.k + b.k + c.k = $1"

@@ -11,8 +11,8 @@ from kit.cluster import running_cluster, session, wait_until
 from kit.frontend import Frontend
 from kit.gauges import answer_of
 
-from phantomdb.client.processes import COMMAND, Cluster, NodeFailed, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import COMMAND, Cluster, NodeFailed, NodeProcess, free_ports
 
 #: How long a node may take to refuse, in seconds.
 REFUSE_S = 45

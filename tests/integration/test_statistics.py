@@ -5,7 +5,7 @@ from pathlib import Path
 import psycopg
 from kit.cluster import running_cluster, session, wait_ready
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 Known = list[tuple[object, ...]]
 

@@ -8,7 +8,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of
 from kit.waiting import Connection, Result, blocked, connections, result
 
-from phantomdb.client.processes import Cluster
+from phantomdb.tools.processes import Cluster
 
 MODES = [
     "ACCESS SHARE",

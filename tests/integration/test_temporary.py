@@ -9,7 +9,7 @@ from kit.cluster import session, wait_until
 from kit.frontend import Frontend
 from psycopg import errors
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 Connection = psycopg.Connection[Any]
 OWN = "SELECT nspname FROM pg_namespace WHERE oid = pg_my_temp_schema()"

@@ -11,7 +11,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, session
 from kit.frontend import FLUSH, SYNC, Frontend, bind, execute, parse, query
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 Connection = psycopg.Connection[Any]
 ALL = "SELECT k, v FROM ledger ORDER BY k"

@@ -14,8 +14,8 @@ from kit.certified import add_roles, certified_cluster, made_certificates
 from kit.cluster import running_cluster, wait_ready
 from psycopg.rows import TupleRow
 
-from phantomdb.client.processes import COMMAND, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import COMMAND, NodeProcess, free_ports
 
 #: How long a program may take, in seconds.
 PATIENCE_S = 45

@@ -6,7 +6,7 @@ import psycopg
 import pytest
 from kit.cluster import session
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 TABLES = """
     CREATE TABLE queued (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * id) STORED);

@@ -11,10 +11,11 @@ from kit.cluster import LOOK_S, wait_until
 from kit.named import TARGET
 
 from phantomdb.base.world import Address
-from phantomdb.client import haproxy, view
+from phantomdb.client import view
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import Cluster, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools import haproxy
+from phantomdb.tools.processes import Cluster, NodeProcess, free_ports
 
 
 def status(node: NodeProcess, path: str) -> int:

@@ -11,7 +11,7 @@ from typing import Self
 
 from kit.cluster import running_cluster
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 PROGRAM = (sys.executable, "-P", "-m", "phantomdb")
 COMMAND_S = 240

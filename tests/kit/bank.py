@@ -24,7 +24,7 @@ from kit.ledger import TRANSIENT, TRY_AGAIN_S, Clients, Ledger
 from kit.spread import distribute, wait_spread
 from kit.steady import settled
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 ACCOUNTS, BALANCE, SHARDS = 60, 1_000, 6
 TOTAL = ACCOUNTS * BALANCE

@@ -16,10 +16,10 @@ from kit.cluster import wait_ready
 from psycopg import sql
 
 from phantomdb.base.world import Address
-from phantomdb.certificates import folders
-from phantomdb.certificates.signing import Authority
-from phantomdb.client.processes import COMMAND, NodeProcess, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.certificates import folders
+from phantomdb.tools.certificates.signing import Authority
+from phantomdb.tools.processes import COMMAND, NodeProcess, free_ports
 
 _WORLD = RealWorld.make()
 

@@ -19,7 +19,9 @@ from kit import panics
 from kit.named import TARGET
 
 from phantomdb.client import view
-from phantomdb.client.processes import (
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.demo.sessions import Connection, connect
+from phantomdb.tools.processes import (
     COMMAND,
     MEMORY_BYTES,
     SQL_MEMORY_BYTES,
@@ -27,8 +29,6 @@ from phantomdb.client.processes import (
     Deadline,
     NodeProcess,
 )
-from phantomdb.demo.sessions import Connection, connect
-from phantomdb.node.world import RealWorld
 
 #: The group of the catalog, and the one that holds the rows of local tables.
 SYSTEM_GROUP, ROWS_GROUP = 1, 2

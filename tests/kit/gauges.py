@@ -9,7 +9,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 MIB = 1 << 20
 #: How long an admin API may take to answer, in seconds.

@@ -6,7 +6,7 @@ from kit.cluster import LOOK_S, WAIT_S, session, wait_until
 from kit.waiting import Result, result
 
 from phantomdb.client import view
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 
 def listed(node: NodeProcess) -> dict[str, view.Member]:

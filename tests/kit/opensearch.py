@@ -14,8 +14,8 @@ from typing import NamedTuple
 from kit.search import send
 
 from phantomdb.base.world import Address
-from phantomdb.client.processes import free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import free_ports
 
 VERSION = "2.19.6"
 ARTIFACT = f"org.opensearch.distribution.integ-test-zip:opensearch:{VERSION}:zip"

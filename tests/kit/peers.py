@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Self
 
 from phantomdb.base.world import Address
-from phantomdb.cluster.formation import cluster_of
-from phantomdb.wire import messages
-from phantomdb.wire.messages import Form, Hello, Message, Probe
+from phantomdb.control.cluster.formation import cluster_of
+from phantomdb.core import messages
+from phantomdb.core.messages import Form, Hello, Message, Probe
 
 #: How long an answer may take.
 ANSWER_S = 45.0

@@ -1,7 +1,7 @@
 """Nodes and placements for tests of the pure planner."""
 
-from phantomdb.sharding import planner
-from phantomdb.sharding.placement import Condition, Host, Placement
+from phantomdb.control.sharding import planner
+from phantomdb.control.sharding.placement import Condition, Host, Placement
 
 _REACHABLE = (Condition.UP, Condition.JOINING, Condition.DRAINING)
 

@@ -10,8 +10,8 @@ from kit.cluster import LOOK_S, wait_until
 
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import NodeProcess
-from phantomdb.demo.sessions import Connection
+from phantomdb.tools.demo.sessions import Connection
+from phantomdb.tools.processes import NodeProcess
 
 #: How long the moves of a test may take.
 MOVES_S = 300.0

@@ -12,9 +12,9 @@ from kit.steady import settled
 
 from phantomdb.base.world import Address
 from phantomdb.client import view
-from phantomdb.client.processes import COMMAND, NodeProcess
-from phantomdb.demo.regions.process import LinkProcess
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.demo.regions.process import LinkProcess
+from phantomdb.tools.processes import COMMAND, NodeProcess
 
 BETWEEN_REGIONS = Between(delay_s=0.02, spread_s=0.003)
 

@@ -15,7 +15,7 @@ from kit.servers import ATTEMPT_S, START_S, Server
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from phantomdb.client.processes import NodeProcess, free_ports
+from phantomdb.tools.processes import NodeProcess, free_ports
 
 
 def client(node: NodeProcess, **options) -> redis.Redis:

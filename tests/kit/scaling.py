@@ -12,10 +12,10 @@ from kit.availability import get
 from kit.cluster import session, wait_until
 
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import NodeProcess
-from phantomdb.client.scaling.local import LocalProvider
-from phantomdb.client.scaling.provider import Members
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import NodeProcess
+from phantomdb.tools.scaler.local import LocalProvider
+from phantomdb.tools.scaler.provider import Members
 
 #: How long a change of size may take.
 SCALE_S = 240.0

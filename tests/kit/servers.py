@@ -15,8 +15,8 @@ from typing import NamedTuple
 
 from kit.frontend import Frontend
 
-from phantomdb.client.processes import free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import free_ports
 
 #: Where Debian puts it.
 POSTGRES_BIN = Path("/usr/lib/postgresql/15/bin")

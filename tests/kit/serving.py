@@ -10,7 +10,7 @@ from contextlib import suppress
 import psutil
 
 from phantomdb.cli import main
-from phantomdb.node.serving.supervisor import Listening
+from phantomdb.server.node.serving.supervisor import Listening
 
 FAULTY = (sys.executable, __file__)
 
@@ -34,7 +34,7 @@ def is_alive(process: psutil.Process) -> bool:
 
 
 def _add_faults() -> None:
-    from phantomdb.search import values  # noqa: PLC0415 - only in the serving process
+    from phantomdb.server.search import values  # noqa: PLC0415 - only in the serving process
 
     loads = values.loads
 

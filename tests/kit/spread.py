@@ -8,8 +8,8 @@ from kit.named import TARGET
 from kit.steady import settled
 
 from phantomdb.client import view
-from phantomdb.client.processes import Cluster
-from phantomdb.demo.sessions import Connection
+from phantomdb.tools.demo.sessions import Connection
+from phantomdb.tools.processes import Cluster
 
 
 def distribute(db: Connection, table: str, column: str, *, shards: int) -> None:

@@ -21,7 +21,6 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.cli import main
-from phantomdb.client.processes import NodeProcess, free_ports
 from phantomdb.core import Node
 from phantomdb.core.resp import (
     Mode,
@@ -32,8 +31,9 @@ from phantomdb.core.resp import (
     RespOpened,
     kv_id,
 )
-from phantomdb.node.events import Events
-from phantomdb.node.serving.supervisor import Listening
+from phantomdb.server.node.events import Events
+from phantomdb.server.node.serving.supervisor import Listening
+from phantomdb.tools.processes import NodeProcess, free_ports
 
 TABLE = """
 CREATE SCHEMA kv;

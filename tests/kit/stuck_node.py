@@ -18,8 +18,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from phantomdb.cli import main
-from phantomdb.client.processes import NodeProcess
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import NodeProcess
 
 #: How long a node may take to get stuck, in seconds.
 STUCK_S = 45.0

@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 import psycopg
 from kit.cluster import session
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 Connection = psycopg.Connection[tuple[object, ...]]
 #: Rows, the tag of a statement without rows, or a SQLSTATE.

@@ -16,7 +16,7 @@ from uuid import uuid4
 import psycopg
 
 from phantomdb.base.world import Address
-from phantomdb.demo.sessions import Connection, Outcome, connect, outcome
+from phantomdb.tools.demo.sessions import Connection, Outcome, connect, outcome
 
 #: How long acknowledgements may take to come, in seconds: Patroni needs most of a minute.
 PATIENCE_S = 120.0

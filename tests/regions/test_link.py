@@ -25,7 +25,7 @@ from kit.regions import (
 )
 
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import COMMAND
+from phantomdb.tools.processes import COMMAND
 
 RESOLVERS = resolvers.__file__
 

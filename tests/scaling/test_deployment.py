@@ -14,9 +14,10 @@ from kit.cluster import LOOK_S, WAIT_S, wait_until
 
 from phantomdb.base.world import Address
 from phantomdb.cli.start import start
-from phantomdb.client import haproxy, view
-from phantomdb.client.processes import Cluster, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.client import view
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools import haproxy
+from phantomdb.tools.processes import Cluster, free_ports
 
 DEPLOY = Path(__file__).parents[2] / "docs" / "operate" / "deploy"
 WORLD = RealWorld.make()

@@ -15,8 +15,8 @@ from kit.scaling import SCALE_S, Scaler, crowd, set_policy, wait_rest
 from kit.writer import writing
 
 from phantomdb.base.errors import UsageError
-from phantomdb.client.scaling.provider import Members, ProviderFailed
-from phantomdb.client.scaling.statefulsets import KubernetesProvider
+from phantomdb.tools.scaler.provider import Members, ProviderFailed
+from phantomdb.tools.scaler.statefulsets import KubernetesProvider
 
 pytestmark = [
     pytest.mark.slow,

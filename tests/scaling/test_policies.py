@@ -11,7 +11,7 @@ from kit.scaling import crowd, decisions, scaler, set_policy, wait_paused, wait_
 
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.client.admin import Absent, Admin
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 
 @pytest.fixture(scope="module")

@@ -25,8 +25,8 @@ from kit.search import (
 )
 
 from phantomdb.base.world import Address
-from phantomdb.client.processes import COMMAND, NodeProcess
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import COMMAND, NodeProcess
 
 pytestmark = [pytest.mark.slow, pytest.mark.destructive]
 COUNT = 600

@@ -9,7 +9,7 @@ import pytest
 from kit import drawn_requests as drawn
 from kit.search import corpus, load, send
 
-from phantomdb.search.query.request import PARAMETERS
+from phantomdb.server.search.query.request import PARAMETERS
 
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("PHANTOM_SEEDS", "8")))

@@ -13,8 +13,8 @@ from kit.cluster import session
 from kit.search import client_of, corpus, ids, load, new_name, search_metric, send
 from opensearchpy import ConflictError, NotFoundError, RequestError, helpers
 
-from phantomdb.client.processes import free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import free_ports
 
 DOCUMENTS = corpus(300)
 

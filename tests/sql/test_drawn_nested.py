@@ -8,7 +8,7 @@ from kit.drawn_nested import CHAIN, PAIRS, Chains, Queries
 from kit.frontend import Frontend
 from kit.sqlfile import compare
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 STATEMENTS = 80
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))

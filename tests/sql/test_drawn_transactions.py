@@ -16,7 +16,7 @@ from kit.drawn_transactions import Generator
 from kit.interleaving import Differs, Ended, Script, run
 from kit.marks import slow_except
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: Seeds of a test: a few seconds for all, unless more are asked for.
 SEEDS = int(os.environ.get("PHANTOM_SEEDS", "40"))

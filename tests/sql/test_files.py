@@ -14,7 +14,7 @@ from kit.rebalancing import local_groups
 from kit.rebalancing import run as run_command
 from kit.sqlfile import ask, brief, compare, differences, statements
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 HERE = Path(__file__).parent
 FILES = sorted(path.name for path in HERE.glob("*.sql"))

@@ -12,7 +12,7 @@ import pytest
 from kit.frontend import Answer, Frontend
 from kit.sqlfile import compare
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: Statements of one seed: a few seconds for all seeds.
 STATEMENTS = 150

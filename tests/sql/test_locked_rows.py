@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from kit.frontend import Frontend
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 SCHEMA = """
 CREATE TABLE task (id int PRIMARY KEY, rank int, team int);

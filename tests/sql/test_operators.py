@@ -11,7 +11,7 @@ from kit.claimed import CLAIMED
 from kit.frontend import Frontend
 from kit.marks import slow_except
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: Columns without rows: what is looked for is the operator, not its result.
 COLUMNS = {

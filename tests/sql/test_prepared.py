@@ -33,7 +33,7 @@ from kit.frontend import (
     parse,
 )
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: Statements of one seed, after which the tables are made anew.
 STATEMENTS = 250

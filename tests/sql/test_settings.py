@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from kit.frontend import Answer, Frontend
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 #: The settings that we claim to know, with their words.
 CLAIMED = {

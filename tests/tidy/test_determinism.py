@@ -33,16 +33,19 @@ BANNED = {
 BANNED_CALLS = {"open", "input", "hash", "id", "exec", "eval"}
 #: Files and folders that are outside of a node, or its world.
 ALLOWED = {
-    "node/world.py": "makes the real world out of what is banned",
-    "caching/scripts/child.py": "is the program of a Lua process, not a node",
-    "caching/scripts/processes.py": "starts Lua's processes, which no simulation runs",
-    "node/serving/system.py": "starts and confines the serving process",
+    "server/node/world.py": "makes the real world out of what is banned",
+    "server/redis/scripts/child.py": "is the program of a Lua process, not a node",
+    "server/redis/scripts/processes.py": "starts Lua's processes, which no simulation runs",
+    "server/node/serving/system.py": "starts and confines the serving process",
     "client": "stands outside of nodes and is none",
-    "backup": "is a program outside of nodes",
+    "tools/backup": "is a program outside of nodes",
+    "tools/haproxy.py": "runs HAProxy, outside of nodes",
+    "tools/processes.py": "starts nodes, from outside",
+    "tools/scaler": "is a program outside of nodes",
     "feed": "is a library for programs outside of nodes",
     "sagas": "is a library for programs outside of nodes",
     "regions": "links two clusters from outside of their nodes",
-    "demo": "is a program, not a node",
+    "tools/demo": "is a program, not a node",
     "cli": "is a program, not a node",
 }
 FILES = [

@@ -16,9 +16,8 @@ from phantomdb.base import settings
 from phantomdb.base.errors import Refused
 from phantomdb.base.settings import Limits
 from phantomdb.cli import main
-from phantomdb.node.exits import EXIT_CODES, exit_code
-from phantomdb.serve import metrics
-from phantomdb.serve.admin import dispatch, patroni
+from phantomdb.server.admin import dispatch, metrics, patroni
+from phantomdb.server.node.exits import EXIT_CODES, exit_code
 
 ROOT = Path(__file__).parents[2]
 CONTEXT = click.Context(main)

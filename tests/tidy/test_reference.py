@@ -21,8 +21,8 @@ from phantomdb.base.world import Address
 from phantomdb.cli import main
 from phantomdb.cli.operate.remote import remote
 from phantomdb.core.distributions import Distributions, Histogram
-from phantomdb.node.health import Starting
-from phantomdb.serve import metrics
+from phantomdb.server.admin import metrics
+from phantomdb.server.node.health import Starting
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
 NOTICE = "<!-- Generated from the code by tests/tidy/test_reference.py. Do not edit. -->"

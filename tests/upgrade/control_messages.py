@@ -1,6 +1,6 @@
 """One of each message of the control plane, as release 0.1 wrote them into `control.bin`."""
 
-from phantomdb.wire import messages
+from phantomdb.core import messages
 
 MESSAGES: tuple[messages.Message, ...] = (
     messages.Probe(bytes(range(16)), b"list of addresses", 1, 1),

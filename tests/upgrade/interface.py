@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from kit.cluster import SYSTEM_GROUP, leader_of
 
-from phantomdb.client.processes import Cluster, NodeProcess
+from phantomdb.tools.processes import Cluster, NodeProcess
 
 #: Run by the release's interpreter. Prints one line for each command, flag and variable.
 LIST_FLAGS = """

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from control_messages import MESSAGES
 
-from phantomdb.wire import messages
+from phantomdb.core import messages
 
 HERE = Path(__file__).parent
 # This test makes the bytes twice, and writes them into the folder that the variable names.

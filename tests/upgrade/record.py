@@ -18,7 +18,7 @@ sys.path.append(str(HERE.parent))
 from kit.cluster import running_cluster, wait_caught_up  # noqa: E402
 from upgrade import interface, surfaces, workload  # noqa: E402
 
-from phantomdb.client.processes import Cluster, NodeProcess  # noqa: E402
+from phantomdb.tools.processes import Cluster, NodeProcess  # noqa: E402
 
 #: Its memtable, of 12 MiB, holds one round of `workload.OBJECTS`, but not the filler as well.
 MEMORY_BYTES = 128 << 20

@@ -17,7 +17,7 @@ from kit.cluster import running_cluster  # noqa: E402
 from upgrade import workload  # noqa: E402
 from upgrade.record import psql, save  # noqa: E402
 
-from phantomdb.backup.files import FORMAT  # noqa: E402
+from phantomdb.tools.backup.files import FORMAT  # noqa: E402
 
 #: Rows that do not compress, so that a page is stored as it is.
 DENSE = """

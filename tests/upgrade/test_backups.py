@@ -9,7 +9,7 @@ from kit.cluster import running_cluster, session
 from upgrade import workload
 from upgrade.test_clusters import check_answers, check_rules, extract
 
-from phantomdb.backup.files import FORMAT
+from phantomdb.tools.backup.files import FORMAT
 
 HERE = Path(__file__).parent
 

@@ -12,7 +12,7 @@ from kit.members import wait_members
 from upgrade import surfaces, workload
 from upgrade.record import psql
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 ARCHIVES = sorted(
     file

@@ -7,7 +7,7 @@ import psycopg
 import pytest
 from kit.cluster import running_cluster, session
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 ARCHIVE = Path(__file__).parent / "b647fcc" / "stopped.tar.xz"
 ROWS = [(1, "a"), (2, "b")]

@@ -9,7 +9,7 @@ from kit.cluster import running_cluster
 from kit.gauges import answer_of
 from upgrade import interface, surfaces
 
-from phantomdb.client.processes import NodeProcess
+from phantomdb.tools.processes import NodeProcess
 
 RECORDED = sorted(Path(__file__).parent.glob("*/interface.json"))
 LOOKS_MAX = 5

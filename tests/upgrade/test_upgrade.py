@@ -17,9 +17,10 @@ import pytest
 from kit.cluster import running_cluster, session
 from upgrade.control_messages import MESSAGES
 
-from phantomdb.client.processes import NodeProcess
-from phantomdb.wire import cache, catalog, membership, messages, search
-from phantomdb.wire.snapshots import SnapshotMessage
+from phantomdb.core import messages
+from phantomdb.core.messages import cache, catalog, membership, search
+from phantomdb.core.messages.snapshots import SnapshotMessage
+from phantomdb.tools.processes import NodeProcess
 
 HERE = Path(__file__).parent
 RELEASES = sorted(path for path in HERE.iterdir() if (path / "control.bin").exists())

@@ -6,15 +6,15 @@ from pathlib import Path
 
 import click
 
-from phantomdb.backup import upkeep
-from phantomdb.backup.chains import Contents, shown
-from phantomdb.backup.copying import HOLD_S, JOBS, Copier
-from phantomdb.backup.folder import Folder, Piece
 from phantomdb.base.errors import Corrupted
 from phantomdb.cli.backups.local import FOLDER, local, on_sigterm, progress, size
 from phantomdb.cli.operate.remote import Remote, remote
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.feed import Source
+from phantomdb.tools.backup import upkeep
+from phantomdb.tools.backup.chains import Contents, shown
+from phantomdb.tools.backup.copying import HOLD_S, JOBS, Copier
+from phantomdb.tools.backup.folder import Folder, Piece
 
 _TERMINATED = 143
 _JOBS = click.option(

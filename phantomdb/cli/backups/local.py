@@ -11,7 +11,7 @@ import click
 
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.cli.output import TerminalOutput
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
 
 FOLDER = click.argument("path", metavar="DIR", type=click.Path(path_type=Path, file_okay=False))
 _USAGE, _REFUSED, _INTERRUPTED = 2, 3, 130

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import click
 
-from phantomdb.backup import restore as restoring
-from phantomdb.backup.chains import Contents, parse_target, shown
-from phantomdb.backup.folder import Folder
 from phantomdb.cli.backups.local import FOLDER, local, on_sigterm, progress
 from phantomdb.cli.output import TerminalOutput
+from phantomdb.tools.backup import restore as restoring
+from phantomdb.tools.backup.chains import Contents, parse_target, shown
+from phantomdb.tools.backup.folder import Folder
 
 _TERMINATED = 143
 

@@ -6,7 +6,7 @@ import click
 
 from phantomdb.base.world import Address
 from phantomdb.cli.operate.remote import Remote, remote
-from phantomdb.client.haproxy import Fronts, configuration
+from phantomdb.tools.haproxy import Fronts, configuration
 
 
 @click.group(epilog="Example: phantomdb proxy haproxy > haproxy.cfg")

@@ -11,7 +11,7 @@ from phantomdb.base.errors import NoLeader, PhantomError, Refused, UnknownOutcom
 from phantomdb.cli.operate.remote import Remote, remote
 from phantomdb.client.admin import Admin
 from phantomdb.client.view import Unreachable
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
 
 Json = Mapping[str, Any]
 #: The interval between requests for a job's progress.

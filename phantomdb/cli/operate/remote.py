@@ -19,7 +19,7 @@ from phantomdb.base.world import Address
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.client import view
 from phantomdb.client.admin import TIMEOUT_S, Absent, Admin
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
 
 _EXIT_CODES: tuple[tuple[type[Exception], int], ...] = (
     (Absent, 1),

@@ -6,9 +6,9 @@ import click
 
 from phantomdb.base.errors import UnknownOutcome
 from phantomdb.cli.operate.remote import YES, Remote, remote
-from phantomdb.client.processes import Deadline
 from phantomdb.client.view import Unreachable
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import Deadline
 
 #: The polling interval while the node stops.
 _LOOK_S = 0.1

@@ -7,7 +7,7 @@ import click
 from phantomdb.cli.operate.remote import Remote, remote
 from phantomdb.cli.scale.policy import format_value, policy
 from phantomdb.cli.scale.run import run
-from phantomdb.scaling.state import describe_change
+from phantomdb.control.scaling.state import describe_change
 
 
 @click.group(commands=[policy, run], epilog="Example: phantomdb scale plan")

@@ -9,9 +9,9 @@ import click
 
 from phantomdb.base.errors import UsageError
 from phantomdb.cli.operate.remote import Remote, remote
-from phantomdb.scaling import policies
-from phantomdb.scaling.policies import Mode
-from phantomdb.scaling.usage import HISTORY_S, Metric
+from phantomdb.control.cluster.usage import HISTORY_S, Metric
+from phantomdb.control.scaling import policies
+from phantomdb.control.scaling.policies import Mode
 
 _PATH = "/v1/scale/policies"
 

@@ -16,11 +16,11 @@ import click
 
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.cli.operate.remote import Remote, remote
-from phantomdb.client.scaling.command import CommandProvider
-from phantomdb.client.scaling.local import LocalProvider
-from phantomdb.client.scaling.provider import Provider
-from phantomdb.client.scaling.runner import JOIN_S, Runner
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.scaler.command import CommandProvider
+from phantomdb.tools.scaler.local import LocalProvider
+from phantomdb.tools.scaler.provider import Provider
+from phantomdb.tools.scaler.runner import JOIN_S, Runner
 
 #: The options of each provider. It needs the first.
 _OPTIONS_OF = {
@@ -129,7 +129,7 @@ def _provider(options: _Options, world: RealWorld) -> Iterator[Provider]:
         hint = "In a clone of PhantomDB, run: pip install '.[kubernetes]'"
         raise Refused("--provider kubernetes needs the Kubernetes client", hint=hint)
     else:
-        from phantomdb.client.scaling.statefulsets import KubernetesProvider  # noqa: PLC0415
+        from phantomdb.tools.scaler.statefulsets import KubernetesProvider  # noqa: PLC0415
 
         namespace = options.namespace or "default"
         yield KubernetesProvider(

@@ -17,8 +17,8 @@ from kit.rebalancing import wait_moved
 
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
-from phantomdb.client.processes import COMMAND, NodeProcess
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import COMMAND, NodeProcess
 
 #: Small, so that caches are full early and later growth stands out.
 _MEMORY_BYTES = 32 << 20

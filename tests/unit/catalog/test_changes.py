@@ -6,8 +6,8 @@ import cbor2
 import pytest
 
 from phantomdb.base.errors import NotSupported, Remark
-from phantomdb.catalog import changes
-from phantomdb.catalog.decisions import (
+from phantomdb.control.catalog import changes
+from phantomdb.control.catalog.decisions import (
     Decision,
     DuplicateColumn,
     DuplicateObject,
@@ -19,9 +19,9 @@ from phantomdb.catalog.decisions import (
     UndefinedTable,
     WrongObjectType,
 )
-from phantomdb.catalog.descriptors import Check, Column, Namespace, SequenceOptions, Table
-from phantomdb.catalog.foreign_keys import has_key_over
-from phantomdb.catalog.roles.access import Access
+from phantomdb.control.catalog.descriptors import Check, Column, Namespace, SequenceOptions, Table
+from phantomdb.control.catalog.foreign_keys import has_key_over
+from phantomdb.control.catalog.roles.access import Access
 
 COLUMNS = [["n", 20, -1, True], ["code", 25, -1, False, "C"]]
 BIRDS = Table(

@@ -3,11 +3,11 @@
 import cbor2
 import pytest
 
-from phantomdb.catalog.changes import decode
-from phantomdb.catalog.decisions import Decision
-from phantomdb.catalog.roles.access import Access
-from phantomdb.catalog.roles.databases import DuplicateDatabase, UndefinedDatabase
-from phantomdb.catalog.roles.descriptor import Database
+from phantomdb.control.catalog.changes import decode
+from phantomdb.control.catalog.decisions import Decision
+from phantomdb.control.catalog.roles.access import Access
+from phantomdb.control.catalog.roles.databases import DuplicateDatabase, UndefinedDatabase
+from phantomdb.control.catalog.roles.descriptor import Database
 
 SHOP = Database(20_002, 3, "shop", "all", Access(20_001))
 

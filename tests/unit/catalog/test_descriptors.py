@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from phantomdb.catalog.descriptors import (
+from phantomdb.control.catalog.descriptors import (
     CASCADE,
     Check,
     Column,
@@ -19,7 +19,7 @@ from phantomdb.catalog.descriptors import (
     Sharding,
     Table,
 )
-from phantomdb.catalog.keys import number_value, value_number
+from phantomdb.control.catalog.keys import number_value, value_number
 
 FLIGHTS = Table(
     16_385,

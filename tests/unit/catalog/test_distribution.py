@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import cbor2
 
-from phantomdb.catalog import changes
-from phantomdb.catalog.descriptors import Column, Index, Reference, Sharding, Table
-from phantomdb.catalog.distribution.tables import Colocation, ShardRequest
+from phantomdb.control.catalog import changes
+from phantomdb.control.catalog.descriptors import Column, Index, Reference, Sharding, Table
+from phantomdb.control.catalog.distribution.tables import Colocation, ShardRequest
 
 COLUMNS = (
     Column("k", 23, -1, not_null=True),

@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from phantomdb.base.errors import NotSupported
-from phantomdb.catalog.decisions import StillDependedOn
-from phantomdb.catalog.descriptors import (
+from phantomdb.control.catalog.decisions import StillDependedOn
+from phantomdb.control.catalog.descriptors import (
     Check,
     Column,
     Enumeration,
@@ -22,7 +22,7 @@ from phantomdb.catalog.descriptors import (
     ViewType,
     decode_any,
 )
-from phantomdb.catalog.enumerations import (
+from phantomdb.control.catalog.enumerations import (
     AddLabel,
     AlterType,
     CreateType,
@@ -31,7 +31,7 @@ from phantomdb.catalog.enumerations import (
     TooManyLabels,
     first_positions,
 )
-from phantomdb.catalog.roles.access import Access
+from phantomdb.control.catalog.roles.access import Access
 
 MOOD = Enumeration(
     20_002,

@@ -3,11 +3,11 @@
 import cbor2
 import pytest
 
-from phantomdb.catalog import changes
-from phantomdb.catalog.decisions import Decision, StillDependedOn
-from phantomdb.catalog.descriptors import Namespace, Table
-from phantomdb.catalog.roles.access import Access, Grant
-from phantomdb.catalog.roles.changes import Denied, WrongGrant
+from phantomdb.control.catalog import changes
+from phantomdb.control.catalog.decisions import Decision, StillDependedOn
+from phantomdb.control.catalog.descriptors import Namespace, Table
+from phantomdb.control.catalog.roles.access import Access, Grant
+from phantomdb.control.catalog.roles.changes import Denied, WrongGrant
 
 SELECT, INSERT, USAGE = 2, 1, 256
 OWNER, ADA, BOB, EVE = 10, 20_001, 20_002, 20_003

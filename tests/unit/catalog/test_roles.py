@@ -6,10 +6,10 @@ import cbor2
 import pytest
 
 from phantomdb.base.errors import InUse
-from phantomdb.catalog import changes
-from phantomdb.catalog.decisions import Decision, DuplicateObject, StillDependedOn
-from phantomdb.catalog.roles.changes import Denied, WrongGrant
-from phantomdb.catalog.roles.descriptor import Attribute, Membership, Role
+from phantomdb.control.catalog import changes
+from phantomdb.control.catalog.decisions import Decision, DuplicateObject, StillDependedOn
+from phantomdb.control.catalog.roles.changes import Denied, WrongGrant
+from phantomdb.control.catalog.roles.descriptor import Attribute, Membership, Role
 
 POSTGRES = Role(10, 0, "postgres", Attribute(127))
 MAKER = Role(20_000, 1, "maker", Attribute.INHERIT | Attribute.CREATEROLE)

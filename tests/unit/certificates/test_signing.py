@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from phantomdb.base.errors import Refused, UsageError
-from phantomdb.certificates.signing import Authority, Signed
+from phantomdb.tools.certificates.signing import Authority, Signed
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 

@@ -6,8 +6,8 @@ from click.testing import CliRunner
 
 from phantomdb.cli import demo as module
 from phantomdb.cli.demo import demo
-from phantomdb.demo import flights, run
-from phantomdb.demo.check import Check
+from phantomdb.tools.demo import flights, run
+from phantomdb.tools.demo.check import Check
 
 
 class Ended:

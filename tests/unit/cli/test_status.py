@@ -7,8 +7,8 @@ from kit import stand_in
 from kit.cluster import running_cluster
 
 from phantomdb.cli.status import status
-from phantomdb.client.processes import free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import free_ports
 
 GOOD = (sys.executable, "-S", "-E", stand_in.__file__, "good")
 

@@ -4,8 +4,8 @@ import pytest
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.world import Address
-from phantomdb.client.haproxy import Fronts, configuration
 from phantomdb.client.view import Member
+from phantomdb.tools.haproxy import Fronts, configuration
 
 FRONTS = Fronts(*(Address("127.0.0.1", port) for port in (5000, 5001, 5002, 7000)))
 

@@ -8,8 +8,8 @@ from kit.cluster import running_cluster
 
 from phantomdb.base.world import Address
 from phantomdb.client import view
-from phantomdb.client.processes import Cluster, free_ports
-from phantomdb.node.world import RealWorld
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.processes import Cluster, free_ports
 
 GOOD = (sys.executable, "-S", "-E", stand_in.__file__, "good")
 

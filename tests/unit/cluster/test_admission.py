@@ -13,18 +13,17 @@ from trio.testing import MockClock
 from phantomdb.base.errors import Conflict, NoLeader, Refused, UsageError
 from phantomdb.base.settings import Source
 from phantomdb.base.world import Address
-from phantomdb.cluster.availability.roster import Seen
-from phantomdb.cluster.formation import Self, cluster_of
-from phantomdb.cluster.joining.admission import Admission
-from phantomdb.cluster.joining.discovery import ADDRESSES_MAX, Discovery
-from phantomdb.cluster.joining.joiner import Joiner, has_cluster
-from phantomdb.cluster.membership import Membership
-from phantomdb.cluster.nodes import NodeList, NodeState
-from phantomdb.core import FEATURES
+from phantomdb.control.cluster.availability.roster import Seen
+from phantomdb.control.cluster.formation import Self, cluster_of
+from phantomdb.control.cluster.joining.admission import Admission
+from phantomdb.control.cluster.joining.discovery import ADDRESSES_MAX, Discovery
+from phantomdb.control.cluster.joining.joiner import Joiner, has_cluster
+from phantomdb.control.cluster.membership import Membership
+from phantomdb.control.cluster.nodes import NodeList, NodeState
+from phantomdb.core import FEATURES, messages
+from phantomdb.core.messages import Form, MalformedMessage
+from phantomdb.core.messages.membership import Beacon, Join, NodeListUpdate
 from phantomdb.core.rows import Row
-from phantomdb.wire import messages
-from phantomdb.wire.membership import Beacon, Join, NodeListUpdate
-from phantomdb.wire.messages import Form, MalformedMessage
 
 HERE = Address("new", 1)
 PROD = [Source("lan", "prod")]

@@ -1,8 +1,8 @@
 """Who takes over, and what is said of the others."""
 
-from phantomdb.cluster.availability.candidates import choose
-from phantomdb.cluster.availability.roster import Seen
-from phantomdb.wire.messages import NodeReport
+from phantomdb.control.cluster.availability.candidates import choose
+from phantomdb.control.cluster.availability.roster import Seen
+from phantomdb.core.messages import NodeReport
 
 
 def member(node: int, lag: int = 0, ms: int = 0, state: str = "running", **tags: str) -> Seen:

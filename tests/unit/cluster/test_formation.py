@@ -8,7 +8,7 @@ from trio.testing import MockClock
 
 from phantomdb.base.errors import UsageError
 from phantomdb.base.world import Address
-from phantomdb.cluster.formation import (
+from phantomdb.control.cluster.formation import (
     Formation,
     NotAMember,
     Self,
@@ -18,7 +18,7 @@ from phantomdb.cluster.formation import (
     hash_of_list,
 )
 from phantomdb.core import HandshakeFailed
-from phantomdb.wire.messages import Form, Formed, Hello, MalformedMessage, Message, Probe
+from phantomdb.core.messages import Form, Formed, Hello, MalformedMessage, Message, Probe
 
 MEMBERS = [Address("127.0.0.1", port) for port in (7001, 7002, 7003)]
 

@@ -7,11 +7,11 @@ import pytest
 import trio
 
 from phantomdb.base.world import Address
-from phantomdb.cluster.formation import Self
-from phantomdb.cluster.joining.directory import Joining
-from phantomdb.cluster.joining.discovery import Discovery
-from phantomdb.wire import messages
-from phantomdb.wire.messages import Form, MalformedMessage, Probe
+from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.joining.directory import Joining
+from phantomdb.control.cluster.joining.discovery import Discovery
+from phantomdb.core import messages
+from phantomdb.core.messages import Form, MalformedMessage, Probe
 
 FORM = Form(b"nonce", b"list", [[1, bytes(16), "n1", "a:2", "a:1", "a:3"]])
 PROBE = Probe(b"", b"", 1, 1)

@@ -7,8 +7,8 @@ import pytest
 import trio
 
 from phantomdb.base.errors import Conflict, Corrupted
-from phantomdb.cluster import journal
-from phantomdb.cluster.journal import Journal
+from phantomdb.control.cluster import journal
+from phantomdb.control.cluster.journal import Journal
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 
 

@@ -14,16 +14,15 @@ from trio.testing import MockClock, wait_all_tasks_blocked
 from phantomdb.base.errors import IdentityTaken
 from phantomdb.base.settings import Limits
 from phantomdb.base.world import Address
-from phantomdb.cluster.dialling import Dialler
-from phantomdb.cluster.formation import Self
-from phantomdb.cluster.greetings import Greetings, MemberServices
-from phantomdb.cluster.links import STREAMS, Links, Where
-from phantomdb.cluster.membership import Membership
-from phantomdb.cluster.nodes import NodeEntry, NodeState
-from phantomdb.core import FEATURES
+from phantomdb.control.cluster.dialling import Dialler
+from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.greetings import Greetings, MemberServices
+from phantomdb.control.cluster.links import STREAMS, Links, Where
+from phantomdb.control.cluster.membership import Membership
+from phantomdb.control.cluster.nodes import NodeEntry, NodeState
+from phantomdb.core import FEATURES, messages
 from phantomdb.core.events import FirstHeard, LinkDown, LinkUp
-from phantomdb.wire import messages
-from phantomdb.wire.messages import Hello, MalformedMessage, Message, Refusal
+from phantomdb.core.messages import Hello, MalformedMessage, Message, Refusal
 
 NAME, OTHER = b"a" * 16, b"b" * 16
 LIFE, TWIN = b"life" * 4, b"twin" * 4

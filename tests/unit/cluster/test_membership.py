@@ -6,9 +6,9 @@ import cbor2
 import trio
 
 from phantomdb.base.world import Address
-from phantomdb.catalog.keys import NODE_LIST, NODES, SYSTEM_GROUP
-from phantomdb.cluster.formation import Self
-from phantomdb.cluster.membership import Member, Membership
+from phantomdb.control.catalog.keys import NODE_LIST, NODES, SYSTEM_GROUP
+from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.membership import Member, Membership
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 
 OWN = Self(b"", "called.otherwise", Address("a", 2), Address("a", 1), Address("a", 3))

@@ -6,12 +6,11 @@ import cbor2
 import pytest
 
 from phantomdb.base.errors import LimitExceeded
-from phantomdb.cluster.joining.admission import JoinRefused, check_joiner, decide
-from phantomdb.cluster.nodes import ID_MAX, NodeEntry, NodeList, NodeState
-from phantomdb.core import FEATURES
-from phantomdb.wire import messages
-from phantomdb.wire.membership import Join
-from phantomdb.wire.messages import Form, MalformedMessage
+from phantomdb.control.cluster.joining.admission import JoinRefused, check_joiner, decide
+from phantomdb.control.cluster.nodes import ID_MAX, NodeEntry, NodeList, NodeState
+from phantomdb.core import FEATURES, messages
+from phantomdb.core.messages import Form, MalformedMessage
+from phantomdb.core.messages.membership import Join
 
 NEW = NodeEntry(0, b"n" * 16, "new", "h:1")
 JOIN = Join(b"j" * 16, "n4", "h:4", {"zone": "a"}, FEATURES, 1, messages.PROTOCOL_MAX)

@@ -8,8 +8,8 @@ import trio
 import trio.testing
 
 from phantomdb.base.errors import NoLeader
-from phantomdb.cluster.availability.absences import Absences
-from phantomdb.cluster.orphaned_schemas import GIVEN_UP_S, OrphanedSchemas, is_left
+from phantomdb.control.cluster.availability.absences import Absences
+from phantomdb.control.cluster.orphaned_schemas import GIVEN_UP_S, OrphanedSchemas, is_left
 from phantomdb.core.node import TemporarySchema
 
 

@@ -9,13 +9,12 @@ import trio
 import trio.testing
 from kit.status import a_group
 
-from phantomdb.cluster.control import Control
-from phantomdb.cluster.disks import Disks
-from phantomdb.cluster.reports import REPORT_S, STALE_S, Reports
-from phantomdb.core import GroupStatus, MemberStatus
+from phantomdb.control.cluster.control import Control
+from phantomdb.control.cluster.disks import Disks
+from phantomdb.control.cluster.reports import REPORT_S, STALE_S, Reports
+from phantomdb.core import GroupStatus, MemberStatus, messages
 from phantomdb.core.events import ControlReceived
-from phantomdb.wire import messages
-from phantomdb.wire.messages import DiskReport, GroupReport, LedGroup, Probe
+from phantomdb.core.messages import DiskReport, GroupReport, LedGroup, Probe
 
 REPLICAS = (
     MemberStatus(1, 9, 9, too_far_behind=False),

@@ -8,11 +8,10 @@ import trio
 import trio.testing
 from kit.status import a_group
 
-from phantomdb.cluster.availability.roster import Seen
-from phantomdb.cluster.availability.switchover import NoSwitchover, Switcher, Switchover
-from phantomdb.core import GroupStatus
-from phantomdb.wire import messages
-from phantomdb.wire.messages import HandOver
+from phantomdb.control.cluster.availability.roster import Seen
+from phantomdb.control.cluster.availability.switchover import NoSwitchover, Switcher, Switchover
+from phantomdb.core import GroupStatus, messages
+from phantomdb.core.messages import HandOver
 
 
 class Gateway:

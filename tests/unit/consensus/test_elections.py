@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from kit.fake_world import FakeWorld
 
 from phantomdb.base.settings import Network
-from phantomdb.consensus.elections import (
+from phantomdb.control.consensus.elections import (
     JITTER_BEATS,
     RANK_STEP_BEATS,
     WAVE_GROUPS,

@@ -8,15 +8,14 @@ import trio
 from kit.status import a_group
 
 from phantomdb.base.errors import Refused
-from phantomdb.consensus.snapshots import (
+from phantomdb.control.consensus.snapshots import (
     BYTES_PER_S,
     TRANSFERS_MAX,
     WINDOW,
     Snapshots,
     choose_sender,
 )
-from phantomdb.core import Members
-from phantomdb.wire import messages
+from phantomdb.core import Members, messages
 
 CHUNK = bytes(512 << 10)
 CHUNKS = 16

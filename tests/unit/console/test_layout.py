@@ -4,10 +4,10 @@ import math
 
 import pytest
 
-from phantomdb.console import charts, formats, samples, shard_map
-from phantomdb.console.samples import Sample
-from phantomdb.console.shard_map import Group
 from phantomdb.core.distributions import Distributions, Histogram
+from phantomdb.server.console import charts, formats, samples, shard_map
+from phantomdb.server.console.samples import Sample
+from phantomdb.server.console.shard_map import Group
 
 
 def counters(fast, slow, slowest, errors):

@@ -6,7 +6,7 @@ import click
 import pytest
 
 from phantomdb.cli import main
-from phantomdb.console.problems import Advisor
+from phantomdb.server.console.problems import Advisor
 
 NAME = "it's; $(x)"
 

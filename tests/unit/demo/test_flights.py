@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from phantomdb.demo import flights
-from phantomdb.demo.flights import DataDamaged, DataMissing, Table, batches
-from phantomdb.demo.oracle import Oracle
+from phantomdb.tools.demo import flights
+from phantomdb.tools.demo.flights import DataDamaged, DataMissing, Table, batches
+from phantomdb.tools.demo.oracle import Oracle
 
 BIRDS = Table("birds", "birds.csv", 3, (("name", "text"), ("grams", "int4")), ("name",))
 HEAD = "name,grams\n"

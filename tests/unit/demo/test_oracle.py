@@ -3,10 +3,10 @@ from decimal import Decimal
 
 import pytest
 
-from phantomdb.demo import flights
-from phantomdb.demo.flights import DataDamaged, Table, batches
-from phantomdb.demo.oracle import DIFFERENCES_MAX, Oracle, Value, differences
-from phantomdb.demo.questions import QUESTIONS, Question
+from phantomdb.tools.demo import flights
+from phantomdb.tools.demo.flights import DataDamaged, Table, batches
+from phantomdb.tools.demo.oracle import DIFFERENCES_MAX, Oracle, Value, differences
+from phantomdb.tools.demo.questions import QUESTIONS, Question
 
 BIRDS = Table(
     "birds", "birds.csv", 3, (("name", "text"), ("grams", "int4"), ("span", "numeric")), ("name",)

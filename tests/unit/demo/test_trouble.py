@@ -4,12 +4,12 @@ from typing import cast
 import psycopg
 import pytest
 
-from phantomdb.client.processes import NodeProcess
-from phantomdb.demo import load, trouble
-from phantomdb.demo.flights import Table
-from phantomdb.demo.load import BatchWriter, LoadFailed
-from phantomdb.demo.sessions import Connection, Outcome, explain, outcome
-from phantomdb.demo.trouble import NoRecovery, Writer, Writes
+from phantomdb.tools.demo import load, trouble
+from phantomdb.tools.demo.flights import Table
+from phantomdb.tools.demo.load import BatchWriter, LoadFailed
+from phantomdb.tools.demo.sessions import Connection, Outcome, explain, outcome
+from phantomdb.tools.demo.trouble import NoRecovery, Writer, Writes
+from phantomdb.tools.processes import NodeProcess
 
 BIRDS = Table("birds", "birds.csv", 3, (("name", "text"), ("grams", "int4")), ("name",))
 LOST, NOBODY = "lost", "nobody"

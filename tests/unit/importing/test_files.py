@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from phantomdb.importing.layout import Column, find_layout, known_names
-from phantomdb.importing.options import BadFile, Options
-from phantomdb.importing.plan import Plan, make_plan
-from phantomdb.importing.source import open_source
+from phantomdb.tools.importing.layout import Column, find_layout, known_names
+from phantomdb.tools.importing.options import BadFile, Options
+from phantomdb.tools.importing.plan import Plan, make_plan
+from phantomdb.tools.importing.source import open_source
 
 TABLE = [
     Column("id", "int4"),

@@ -5,7 +5,7 @@ import pytest
 from phantomdb.base.errors import UsageError
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import Address
-from phantomdb.node.listeners.addresses import advertised, check_reachable
+from phantomdb.server.node.listeners.addresses import advertised, check_reachable
 
 HERE = Address("127.0.0.1", 1)
 SETTINGS = NodeSettings("d", "n1", 1, 1, (), (HERE,), (HERE,), HERE)

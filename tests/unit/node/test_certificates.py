@@ -14,11 +14,11 @@ from trio.testing import MockClock
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import Address
-from phantomdb.certificates import folders
-from phantomdb.certificates.signing import Authority
 from phantomdb.core import Security
-from phantomdb.node.listeners import certificates as certificates_module
-from phantomdb.node.listeners.certificates import Certificates
+from phantomdb.server.node.listeners import certificates as certificates_module
+from phantomdb.server.node.listeners.certificates import Certificates
+from phantomdb.tools.certificates import folders
+from phantomdb.tools.certificates.signing import Authority
 
 HERE = Address("127.0.0.1", 1)
 SETTINGS = NodeSettings("d", "n1", 1, 1, (), (HERE,), (HERE,), HERE)

@@ -5,7 +5,7 @@ import trio
 import trio.testing
 
 from phantomdb.core.events import ClockChanged
-from phantomdb.node.logs.clocks import ClockLog
+from phantomdb.server.node.logs.clocks import ClockLog
 
 
 async def test_the_log_says_what_a_node_waits_for_and_how_long(

@@ -8,7 +8,7 @@ import trio
 
 from phantomdb.core import events
 from phantomdb.core.session_events import PlanWanted
-from phantomdb.node.events import Events, ListenerEvents
+from phantomdb.server.node.events import Events, ListenerEvents
 
 
 class Told:

@@ -11,20 +11,20 @@ from kit.status import a_group
 
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
-from phantomdb.cluster.availability.configuration import Configured
-from phantomdb.cluster.availability.roster import SILENT_S, Roster
-from phantomdb.cluster.disks import Disks
-from phantomdb.cluster.formation import Self
-from phantomdb.cluster.membership import Membership
-from phantomdb.cluster.rebalancing.survey import Survey
-from phantomdb.cluster.reports import Reported, Reports
+from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.roster import SILENT_S, Roster
+from phantomdb.control.cluster.disks import Disks
+from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.membership import Membership
+from phantomdb.control.cluster.reports import Reported, Reports
+from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core import GroupStatus
 from phantomdb.core.events import DiskChanged
-from phantomdb.node.health import NodeHealth, Starting
-from phantomdb.node.logs.disks import DiskLog
-from phantomdb.serve.admin import patroni
-from phantomdb.serve.health import DiskSizes, MemberHealth, ReplicaHealth, SqlMemory
-from phantomdb.wire.messages import DiskReport, GroupReport, LedGroup, NodeReport
+from phantomdb.core.messages import DiskReport, GroupReport, LedGroup, NodeReport
+from phantomdb.server.admin import patroni
+from phantomdb.server.admin.health import DiskSizes, MemberHealth, ReplicaHealth, SqlMemory
+from phantomdb.server.node.health import NodeHealth, Starting
+from phantomdb.server.node.logs.disks import DiskLog
 
 
 class StubbornNode:

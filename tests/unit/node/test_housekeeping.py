@@ -10,11 +10,11 @@ import trio.testing
 
 from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.base.world import Address
-from phantomdb.cluster.formation import Self
-from phantomdb.cluster.membership import Membership
-from phantomdb.cluster.orphaned_schemas import OrphanedSchemas
+from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.membership import Membership
+from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.core.rows import Row, RowSpan
-from phantomdb.node.housekeeping import HOUSEKEEPING_S, Housekeeper
+from phantomdb.server.node.housekeeping import HOUSEKEEPING_S, Housekeeper
 
 
 class Core:

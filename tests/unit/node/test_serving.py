@@ -6,16 +6,16 @@ import sys
 import pytest
 
 from phantomdb.base.budget import Budget, OverBudget, Spending
-from phantomdb.console.pages import PAGES
-from phantomdb.console.service import PAGE_NAMES
 from phantomdb.core.events import HttpRequest
-from phantomdb.node.serving.counts import Counts, Report
-from phantomdb.node.serving.system import Frames
-from phantomdb.node.serving.timer import StretchTimer
-from phantomdb.node.serving.watchdog import Sample, Watchdog
-from phantomdb.search.node import is_read
-from phantomdb.search.shards.layout import GroupLayout, Layout, LayoutCopy
-from phantomdb.serve.search_metrics import SearchMetrics
+from phantomdb.server.admin.search_metrics import SearchMetrics
+from phantomdb.server.console.pages import PAGES
+from phantomdb.server.console.service import PAGE_NAMES
+from phantomdb.server.node.serving.counts import Counts, Report
+from phantomdb.server.node.serving.system import Frames
+from phantomdb.server.node.serving.timer import StretchTimer
+from phantomdb.server.node.serving.watchdog import Sample, Watchdog
+from phantomdb.server.search.node import is_read
+from phantomdb.server.search.shards.layout import GroupLayout, Layout, LayoutCopy
 
 
 def verdicts(state, cpu_s, count):
@@ -65,34 +65,34 @@ def timer():
 
 @pytest.mark.parametrize("inner", [(), ("re",)])
 def test_request_code_fails_after_six_whole_ticks(timer, inner):
-    tick_in(timer, "trio", "phantomdb.search.values", *inner, ticks=6)
+    tick_in(timer, "trio", "phantomdb.server.search.values", *inner, ticks=6)
     with pytest.raises(OverBudget, match="300 ms"):
-        tick_in(timer, "trio", "phantomdb.search.values", *inner, ticks=1)
+        tick_in(timer, "trio", "phantomdb.server.search.values", *inner, ticks=1)
     assert timer.interrupts == 1
 
 
 @pytest.mark.parametrize(
     "modules",
     [
-        ("phantomdb.search.values", "trio._sync"),
-        ("phantomdb.search.values", "phantomdb.core.sql", "json"),
-        ("phantomdb.caching.store.sessions",),
-        ("importlib._bootstrap", "phantomdb.search.values"),
+        ("phantomdb.server.search.values", "trio._sync"),
+        ("phantomdb.server.search.values", "phantomdb.core.sql", "json"),
+        ("phantomdb.server.redis.store.sessions",),
+        ("importlib._bootstrap", "phantomdb.server.search.values"),
     ],
 )
 def test_other_code_is_not_interrupted_until_it_returns(timer, modules):
     tick_in(timer, *modules)
     with pytest.raises(OverBudget):
-        tick_in(timer, "phantomdb.caching.commands.keys", ticks=1)
+        tick_in(timer, "phantomdb.server.redis.commands.keys", ticks=1)
 
 
 def test_cleanup_is_not_interrupted(timer):
     with Spending(None):
-        tick_in(timer, "phantomdb.search.values")
+        tick_in(timer, "phantomdb.server.search.values")
     try:
         int("")
     except ValueError:
-        tick_in(timer, "phantomdb.search.values")
+        tick_in(timer, "phantomdb.server.search.values")
     assert timer.interrupts == 0
 
 
@@ -101,7 +101,7 @@ def test_short_steps_do_not_add_up_and_are_reported_as_progress():
     timer = StretchTimer(lambda: reports.append(1))
     with Spending(Budget(lambda: 0.0)):
         for _ in range(8):
-            tick_in(timer, "phantomdb.search.values", ticks=5)
+            tick_in(timer, "phantomdb.server.search.values", ticks=5)
             timer.before_task_step(None)
     assert (timer.interrupts, len(reports)) == (0, 4)
 

@@ -6,8 +6,8 @@ import logging
 import pytest
 
 from phantomdb.core.events import SlowStatement
-from phantomdb.node.logs import JsonFormatter
-from phantomdb.node.logs.statements import log_left_out, log_slow
+from phantomdb.server.node.logs import JsonFormatter
+from phantomdb.server.node.logs.statements import log_left_out, log_slow
 
 
 def slow(sqlstate: str, waited_ms: dict[str, int]) -> SlowStatement:

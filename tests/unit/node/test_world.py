@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from phantomdb.base.world import Address
-from phantomdb.node import world
-from phantomdb.node.world import RealNetwork, RealWorld, memory_bound_files, memory_of
+from phantomdb.server.node import world
+from phantomdb.server.node.world import RealNetwork, RealWorld, memory_bound_files, memory_of
 
 HERE = Address("127.0.0.1", 0)
 

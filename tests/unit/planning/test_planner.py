@@ -5,9 +5,9 @@ from dataclasses import replace
 import cbor2
 import pytest
 
-from phantomdb.planning import messages
-from phantomdb.planning.bound import codec
-from phantomdb.planning.bound.tree import (
+from phantomdb.control.planning import messages
+from phantomdb.control.planning.bound import codec
+from phantomdb.control.planning.bound.tree import (
     BOOL,
     INT8,
     Call,
@@ -20,8 +20,8 @@ from phantomdb.planning.bound.tree import (
     Tag,
     Target,
 )
-from phantomdb.planning.facts import Facts, Table
-from phantomdb.planning.planner import plan
+from phantomdb.control.planning.facts import Facts, Table
+from phantomdb.control.planning.planner import plan
 
 EQUALS, COUNT = 467, 2803
 SHARDS, OTHER_SHARDS = (2, 32), (34, 32)

@@ -3,8 +3,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from phantomdb.planning import route
-from phantomdb.planning.plan import (
+from phantomdb.control.planning import route
+from phantomdb.control.planning.plan import (
     GATEWAY,
     Command,
     DistributedPlan,

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from phantomdb.base.errors import UsageError
-from phantomdb.client.scaling.command import CommandProvider
-from phantomdb.client.scaling.provider import Members, ProviderFailed
+from phantomdb.tools.scaler.command import CommandProvider
+from phantomdb.tools.scaler.provider import Members, ProviderFailed
 
 MEMBERS = Members("c1", {"n1": "a:1", "n2": "b:2"})
 

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from phantomdb.scaling.planner import GAP_S, Situation, decide
-from phantomdb.scaling.policies import NODES_MIN, Mode, Policy, check, default_marks
-from phantomdb.scaling.state import Action, Scaling, Stage
-from phantomdb.scaling.usage import Metric, Sample, Usage
+from phantomdb.control.cluster.usage import Metric, Sample, Usage
+from phantomdb.control.scaling.planner import GAP_S, Situation, decide
+from phantomdb.control.scaling.policies import NODES_MIN, Mode, Policy, check, default_marks
+from phantomdb.control.scaling.state import Action, Scaling, Stage
 
 BUSY = Policy("busy", Metric.STATEMENTS, 100, 125, 60, 3, 8, 10, 30, Mode.AUTO)
 WINDOW = 12

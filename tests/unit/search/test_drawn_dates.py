@@ -7,8 +7,8 @@ from random import Random
 import pytest
 from kit import drawn_requests as drawn
 
-from phantomdb.search.dates import DEFAULT_FORMAT, date_format, zone_of
-from phantomdb.search.errors import SearchError
+from phantomdb.server.search.dates import DEFAULT_FORMAT, date_format, zone_of
+from phantomdb.server.search.errors import SearchError
 
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("PHANTOM_SEEDS", "8")))

@@ -6,14 +6,14 @@ import pytest
 import trio
 
 from phantomdb.base.errors import NoLeader
-from phantomdb.search.coordinator import Coordinator
-from phantomdb.search.errors import SearchError
-from phantomdb.search.indexes.catalog import Index
-from phantomdb.search.indexes.mapping import Definition
-from phantomdb.search.query.request import Search
-from phantomdb.search.shards.executor import RETRY_S, QueryExecutor
-from phantomdb.search.shards.peers import Disconnected
-from phantomdb.serve.search_metrics import SearchMetrics
+from phantomdb.server.admin.search_metrics import SearchMetrics
+from phantomdb.server.search.coordinator import Coordinator
+from phantomdb.server.search.errors import SearchError
+from phantomdb.server.search.indexes.catalog import Index
+from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.query.request import Search
+from phantomdb.server.search.shards.executor import RETRY_S, QueryExecutor
+from phantomdb.server.search.shards.peers import Disconnected
 
 FIRST_GROUP = 3
 DEFINITION = Definition.empty({}).with_mappings({"properties": {"n": {"type": "long"}}})

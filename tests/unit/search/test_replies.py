@@ -8,10 +8,10 @@ import pytest
 import trio
 
 from phantomdb.base.budget import Budget, OverBudget, Spending
-from phantomdb.search import values
-from phantomdb.search.encoding import encode
-from phantomdb.search.pacing import ungrouped_overruns
-from phantomdb.search.query.source import SourceFilter
+from phantomdb.server.search import values
+from phantomdb.server.search.encoding import encode
+from phantomdb.server.search.pacing import ungrouped_overruns
+from phantomdb.server.search.query.source import SourceFilter
 
 NAMES = ["a", "b", "ab", "a.b", "ba"]
 PATTERNS = [*NAMES, "*", "a*", "*b", "a.*", "*.b", "a.b.a", "a**a", "b*.*b", "*a*b*"]
@@ -55,7 +55,7 @@ def plainly(value, wanted, path, is_included):
 
 @pytest.mark.parametrize("parsed_bytes_max", [0, 1 << 20])
 async def test_a_source_filter_keeps_what_its_patterns_cover(monkeypatch, parsed_bytes_max):
-    monkeypatch.setattr("phantomdb.search.query.source._PARSED_BYTES_MAX", parsed_bytes_max)
+    monkeypatch.setattr("phantomdb.server.search.query.source._PARSED_BYTES_MAX", parsed_bytes_max)
     random = Random(1)
     for _ in range(1_000):
         includes, excludes = (random.sample(PATTERNS, random.randrange(3)) for _ in range(2))

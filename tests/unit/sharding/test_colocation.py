@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from phantomdb.catalog.distribution.tables import Colocation, ShardRequest
-from phantomdb.sharding.colocation import SHARDS_MAX, TooManyShards, choose
+from phantomdb.control.catalog.distribution.tables import Colocation, ShardRequest
+from phantomdb.control.sharding.colocation import SHARDS_MAX, TooManyShards, choose
 
 INT, TEXT = 23, 25
 IN_USE = (Colocation(42, 8, INT), Colocation(2, 32, TEXT), Colocation(50, 8, INT))

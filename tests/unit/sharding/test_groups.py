@@ -8,11 +8,11 @@ import trio
 from kit.placements import hosts_of
 
 from phantomdb.base.errors import Conflict, NoLeader, Refused, UnknownOutcome
-from phantomdb.catalog.distribution.tables import Colocation, ShardRequest
-from phantomdb.catalog.keys import SHARD_RANGES
+from phantomdb.control.catalog.distribution.tables import Colocation, ShardRequest
+from phantomdb.control.catalog.keys import SHARD_RANGES
+from phantomdb.control.sharding.groups import ShardGroups
+from phantomdb.control.sharding.store import PlacementStore
 from phantomdb.core.rows import Row
-from phantomdb.sharding.groups import ShardGroups
-from phantomdb.sharding.store import PlacementStore
 
 
 class FakeNode:
@@ -141,6 +141,6 @@ async def test_other_numbers_of_copies_wait_for_the_upgrade():
 
 
 async def test_shards_without_leaders_fail_the_statement(monkeypatch):
-    monkeypatch.setattr("phantomdb.sharding.groups.LEADERS_WAIT_S", 0.01)
+    monkeypatch.setattr("phantomdb.control.sharding.groups.LEADERS_WAIT_S", 0.01)
     with pytest.raises(NoLeader):
         await FakeNode().groups.place(ShardRequest(2, 23, "default"))

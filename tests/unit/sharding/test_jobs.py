@@ -5,10 +5,10 @@ from dataclasses import replace
 
 from kit.placements import founded, hosts_of
 
-from phantomdb.consensus.members import Actual
-from phantomdb.sharding import jobs, store
-from phantomdb.sharding.jobs import INCOMING_MAX, ClusterState, Progress, Rebalancing
-from phantomdb.sharding.planner import Rules
+from phantomdb.control.consensus.members import Actual
+from phantomdb.control.sharding import jobs, store
+from phantomdb.control.sharding.jobs import INCOMING_MAX, ClusterState, Progress, Rebalancing
+from phantomdb.control.sharding.planner import Rules
 
 
 class Run:

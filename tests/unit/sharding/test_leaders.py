@@ -6,17 +6,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from phantomdb.consensus import elections
-from phantomdb.sharding import leaders
-from phantomdb.sharding.jobs import Rebalancing
-from phantomdb.sharding.leaders import (
+from phantomdb.control.consensus import elections
+from phantomdb.control.sharding import leaders
+from phantomdb.control.sharding.jobs import Rebalancing
+from phantomdb.control.sharding.leaders import (
     CALM_S,
     SETTLE_S,
     Backoff,
     Candidate,
     LeaderBalancer,
 )
-from phantomdb.sharding.placement import Placement
+from phantomdb.control.sharding.placement import Placement
 
 GROUPS = range(3, 123)
 

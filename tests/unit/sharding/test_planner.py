@@ -8,10 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from kit.placements import applied, founded, hosts_of
 
-from phantomdb.consensus.elections import succession
-from phantomdb.sharding.placement import Condition, Host, Placement
-from phantomdb.sharding.planner import BASE_BYTES, Kind, Rules, found, plan
-from phantomdb.sharding.safety import CannotLeave, check_drain, check_loss
+from phantomdb.control.consensus.elections import succession
+from phantomdb.control.sharding.placement import Condition, Host, Placement
+from phantomdb.control.sharding.planner import BASE_BYTES, Kind, Rules, found, plan
+from phantomdb.control.sharding.safety import CannotLeave, check_drain, check_loss
 
 
 def planned(hosts, placements, sizes=None):

@@ -8,13 +8,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 from kit.placements import applied
 
-from phantomdb.sharding.jobs import Rebalancing
-from phantomdb.sharding.leaders import preferred_leader
-from phantomdb.sharding.placement import Condition, Host, Placement
-from phantomdb.sharding.planner import Rules, found, plan
-from phantomdb.sharding.policy import Policy, Survive
-from phantomdb.sharding.safety import CannotLeave, check_drain
-from phantomdb.sharding.store import decode, encode
+from phantomdb.control.sharding.jobs import Rebalancing
+from phantomdb.control.sharding.leaders import preferred_leader
+from phantomdb.control.sharding.placement import Condition, Host, Placement
+from phantomdb.control.sharding.planner import Rules, found, plan
+from phantomdb.control.sharding.policy import Policy, Survive
+from phantomdb.control.sharding.safety import CannotLeave, check_drain
+from phantomdb.control.sharding.store import decode, encode
 
 ZONE, REGION = Policy(Survive.ZONE), Policy(Survive.REGION)
 

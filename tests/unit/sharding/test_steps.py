@@ -5,8 +5,8 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from phantomdb.consensus.members import Actual
-from phantomdb.sharding.steps import Action, Wanted, next_step
+from phantomdb.control.consensus.members import Actual
+from phantomdb.control.sharding.steps import Action, Wanted, next_step
 
 NODES = st.frozensets(st.integers(1, 8), min_size=1, max_size=5)
 

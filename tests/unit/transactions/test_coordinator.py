@@ -10,7 +10,14 @@ from typing import NamedTuple
 
 import pytest
 
-from phantomdb.transactions.coordinator import CATALOG_GROUP, Action, Origin, Reply, begin, step
+from phantomdb.control.transactions.coordinator import (
+    CATALOG_GROUP,
+    Action,
+    Origin,
+    Reply,
+    begin,
+    step,
+)
 
 GROUPS = (CATALOG_GROUP, CATALOG_GROUP + 1)
 PREPARE = "prepare"

@@ -7,8 +7,8 @@ import trio.testing
 from hypothesis import given
 from hypothesis import strategies as st
 
+from phantomdb.control.transactions.deadlock import COLLECT_S, DeadlockDetector, lasting, victims
 from phantomdb.core.status import LockWait
-from phantomdb.transactions.deadlock import COLLECT_S, DeadlockDetector, lasting, victims
 
 
 def wait(pid, *blockers, wants_table=False):

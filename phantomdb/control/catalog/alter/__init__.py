@@ -1,0 +1,553 @@
+"""ALTER TABLE and TRUNCATE: what becomes of a table's descriptor. Rows are not touched.
+
+A column that is added has one value in all older rows, which the descriptor keeps. One that is
+dropped keeps its place there, so that the others are where they were. A table that is truncated has
+its rows under another number from then on.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from phantomdb.base.errors import NotSupported, PhantomError, Remark
+from phantomdb.control.catalog.alter import rules
+from phantomdb.control.catalog.alter.rules import (
+    Altered,
+    Others,
+    has_constraint,
+    place,
+    with_column,
+    without_key,
+)
+from phantomdb.control.catalog.decisions import (
+    SUCCESS,
+    Decision,
+    DuplicateColumn,
+    DuplicateObject,
+    InvalidDefinition,
+    UndefinedColumn,
+    UndefinedObject,
+    UndefinedTable,
+    WrongObjectType,
+    skipped,
+)
+from phantomdb.control.catalog.descriptors import (
+    Check,
+    Column,
+    Comment,
+    Descriptor,
+    Index,
+    Table,
+)
+from phantomdb.control.catalog.distribution import tables as distribution
+from phantomdb.control.catalog.foreign_keys import (
+    Draft,
+    NewForeignKey,
+    deferred,
+    has_key_over,
+    release,
+    release_defaults,
+    validated,
+    without_keys,
+)
+from phantomdb.control.catalog.indexes import (
+    NewIndex,
+    RenameIndex,
+    checked_free,
+    find_index,
+    renamed_index,
+    without_index,
+)
+from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
+from phantomdb.control.catalog.views import readers, readers_of_column
+
+#: PostgreSQL's bound of a table, dropped columns among them.
+COLUMNS_MAX = 1_600
+
+
+class TooManyColumns(PhantomError, sqlstate="54011"):
+    """A table cannot have so many."""
+
+
+#: What ALTER TABLE does with views and sequences too.
+_OF_ANY = frozenset(("comment", "rename", "set_schema", "set_owner"))
+
+
+def _checked(name: str, table: Table | None) -> Table:
+    """Return a table that is one."""
+    if table is None:
+        raise UndefinedTable(f'relation "{name}" does not exist')
+    if table.kind != "table" or table.name != name:
+        raise WrongObjectType(f'"{name}" is not a table')
+    return table
+
+
+def _checked_for(name: str, table: Table | None, kinds: set[str]) -> Table:
+    """Return the relation that ALTER TABLE names, or its table if that is an index."""
+    if table is not None and table.name != name and kinds <= {"comment", "rename"}:
+        return table
+    if table is not None and table.name == name:
+        if kinds <= _OF_ANY or (table.view is not None and kinds == {"rename_column"}):
+            return table
+        if table.view is not None and kinds == {"set_default"}:
+            raise NotSupported("a DEFAULT of a view's column is not supported")
+    return _checked(name, table)
+
+
+@dataclass(frozen=True, slots=True)
+class Truncate:
+    """TRUNCATE of `names`; `there` has what has each, or `None`. Indexes begin anew with it.
+
+    `related` are tables that foreign keys connect with these. Of `sequences` those begin anew too
+    that go with columns of an emptied table.
+    """
+
+    names: tuple[str, ...]
+    cascades: bool
+    sequences: tuple[Table, ...]
+    there: tuple[Table | None, ...]
+    related: tuple[Table, ...] = ()
+
+    def _emptied(self) -> list[Table]:
+        """Return the tables that are there, and with CASCADE those that refer to them."""
+        draft = Draft([*self.related, *self.there])
+        tables = {table.oid: table for table in self.there if table is not None}
+        found = list(tables.values())
+        for table in found:  # It grows meanwhile.
+            for child, _ in draft.references(table) if self.cascades else ():
+                if child.oid not in tables:
+                    tables[child.oid] = child
+                    found.append(child)
+        return found
+
+    def _restarted(self, emptied: Sequence[Table]) -> list[Table]:
+        """Return the sequences that begin anew."""
+        oids = {table.oid for table in emptied}
+        owners = [it.sequence.owner if it.sequence else None for it in self.sequences]
+        of = zip(self.sequences, owners, strict=True)
+        return [sequence for sequence, owner in of if owner is not None and owner[0] in oids]
+
+    @property
+    def numbers_wanted(self) -> int:
+        """How many unused numbers it takes: one a table, an index and a sequence."""
+        emptied = self._emptied()
+        return sum(1 + len(table.indexes) for table in (*emptied, *self._restarted(emptied)))
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Decide. Raises `UndefinedTable`, `WrongObjectType`, `NotSupported`."""
+        for name, there in zip(self.names, self.there, strict=True):
+            _checked(name, there)
+        emptied = self._emptied()
+        oids = [table.oid for table in emptied]
+        draft = Draft([*self.related, *self.there])
+        for table in emptied:
+            for child, _ in draft.references(table):
+                if child.oid not in oids:
+                    message = "cannot truncate a table referenced in a foreign key constraint"
+                    at_once = f'Truncate table "{child.name}" at the same time'
+                    hint = f"{at_once}, or use TRUNCATE ... CASCADE."
+                    detail = f'Table "{child.name}" references "{table.name}".'
+                    raise NotSupported(message, hint=hint, detail=detail)
+        tables: dict[int, Descriptor | None] = {}
+        unused = iter(numbers)
+        for table in (*emptied, *self._restarted(emptied)):
+            tables[table.oid] = replace(
+                table,
+                version=table.version + 1,
+                storage_id=next(unused),
+                indexes=tuple(replace(it, storage_id=next(unused)) for it in table.indexes),
+                sequence=table.sequence and replace(table.sequence, restart=None),
+            )
+        named = [table for table in self.there if table is not None]
+        others = [table for table in emptied if table not in named]
+        told = (Remark(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
+        return Decision(tables, tuple(told))
+
+
+@dataclass(frozen=True, slots=True)
+class AlterTable:
+    """ALTER TABLE of `names[0]`; what is behind it are new names, its own or those of indexes.
+
+    `actions` are as `rust_core/sql/src/schema/write.rs` writes them: what is done, then its fields;
+    new foreign keys stand beside them. `related` are tables that others connect with this one.
+    """
+
+    names: tuple[str, ...]
+    actions: tuple[list[Any], ...]
+    if_exists: bool
+    there: tuple[Table | None, ...]
+    related: tuple[Table, ...] = ()
+    foreign_keys: tuple[NewForeignKey, ...] = ()
+
+    @property
+    def numbers_wanted(self) -> int:
+        """How many unused numbers it takes, for what is added."""
+        kinds = [kind for kind, *_ in self.actions]
+        # Rows under other keys have other entries.
+        moved = self.there[0].indexes if "move_rows" in kinds and self.there[0] else ()
+        return sum(_NUMBERS.get(kind, 0) for kind in kinds) + len(moved)
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Decide. Raises what PostgreSQL does, with its code."""
+        name, before = self.names[0], self.there[0]
+        if before is None and self.if_exists:
+            return Decision(remarks=(skipped(f'relation "{name}" does not exist'),))
+        if before is not None and not self.actions:
+            return Decision()  # What is said of a sequence too, as its owner.
+        kinds = {kind for kind, *_ in self.actions}
+        before = _checked_for(name, before, kinds)
+        if before.name != name and kinds == {"rename"}:
+            return RenameIndex(name, self.names[1], self.if_exists, self.there).decide(numbers)
+        checked_free(self.names[1:], self.there[1:])
+        draft = Draft([*self.related, before])
+        remarks: list[Remark] = []
+        unused, keys = iter(numbers), iter(self.foreign_keys)
+        changed: dict[int, Descriptor | None] = {}
+        grouping: list[Table] = []
+        for kind, *fields in self.actions:
+            if kind == "key_is_used_by":
+                grouping = [it for it in self.related if it.oid in fields[0]]
+                continue
+            table, remark = draft.get(before.oid) or before, None
+            # What is said at the end is about other tables.
+            cascades = kind in ("drop_column", "drop_constraint") and fields.pop()
+            keeps_rows = kind == "set_type" and fields.pop()
+            match kind:
+                case "add_index":
+                    now = NewIndex.read(fields[0]).added_to(table, unused)
+                case "add_foreign_key":
+                    now = next(keys).added_to(table, next(unused))
+                case _:
+                    own = [next(unused) for _ in range(_NUMBERS.get(kind, 0))]
+                    now, remark, *others = _ACTIONS[kind](table, *fields, *own)
+                    for other in others:
+                        changed |= other
+            if kind == "move_rows":
+                now = _with_new_entries(now, before.indexes, unused)
+            remarks += [] if remark is None else [remark]
+            if now == table:
+                continue
+            if kind == "set_type" and not keeps_rows:
+                _check_alone(draft, now, fields[0])
+            if kind == "set_type":
+                _check_unread(self.related, table, fields[0])
+            draft.put(now)
+            if kind in ("drop_column", "drop_constraint"):
+                remarks += _release(
+                    draft, self.related, table, kind, fields[0], grouping, cascades=cascades
+                )
+            if kind == "drop_column":
+                gone = [it for it in self.related if changed.get(it.oid, it) is None]
+                _check_undrawn(draft, self.related, gone, f"column {fields[0]} of table {name}")
+        rules.check_documents(draft.get(before.oid) or before, before)
+        decision = draft.decision(remarks)
+        return replace(decision, objects=decision.objects | changed)
+
+
+def _with_new_entries(table: Table, old: Sequence[Index], unused: Iterator[int]) -> Table:
+    """Give indexes that were there before new places: their entries name the rows by other keys."""
+    oids = {index.oid for index in old}
+    indexes = (
+        replace(index, storage_id=next(unused)) if index.oid in oids else index
+        for index in table.indexes
+    )
+    return replace(table, indexes=tuple(indexes))
+
+
+def _views_of(related: Sequence[Table], table: Table, at: int) -> list[tuple[Table, str]]:
+    """Return the views that read a column, and those that read them, each with what it reads."""
+    first = readers_of_column(related, table, at + 1)
+    views = [(view, f"column {table.columns[at].name} of table {table.name}") for view in first]
+    return views + [(view, f"view {read.name}") for view, read in readers(related, first)]
+
+
+def _check_unread(related: Sequence[Table], table: Table, name: str) -> None:
+    """Refuse another type of a column that a view reads."""
+    for view in readers_of_column(related, table, place(table, name) + 1):
+        raise NotSupported(
+            "cannot alter type of a column used by a view or rule",
+            detail=f'rule _RETURN on view {view.name} depends on column "{name}"',
+        )
+
+
+def _check_undrawn(
+    draft: Draft, related: Sequence[Table], sequences: Sequence[Table], what: str
+) -> None:
+    """Refuse to drop a column whose sequence is used by the default of another column."""
+    defaults = release_defaults(draft, related, sequences)
+    release(draft, (), what, lambda _: what, cascades=False, defaults=defaults)
+
+
+def _release(
+    draft: Draft,
+    related: Sequence[Table],
+    before: Table,
+    kind: str,
+    name: str,
+    grouping: Sequence[Table],
+    *,
+    cascades: bool,
+) -> list[Remark]:
+    """Drop the views, foreign keys and generated columns that need a column or constraint.
+
+    `grouping` are the views that rely on the primary key.
+    """
+    table = draft.get(before.oid) or before
+    what = f"constraint {name} on table {table.name}"
+    on = f"index {name}"
+    views: dict[int, tuple[Table, str]] = {}
+    columns = []
+    if kind == "drop_column":
+        what = on = f"column {name} of table {table.name}"
+        at = place(before, name)
+        generated = before.generated_from(at)
+        columns = [
+            (f"column {before.columns[it].name} of table {table.name}", on) for it in generated
+        ]
+        views = {it[0].oid: it for of in (at, *generated) for it in _views_of(related, before, of)}
+    lost = [it for it in draft.references(table) if not has_key_over(table, it[1].parent_columns)]
+    if before.primary_key and not table.primary_key:
+        key = f"constraint {before.primary_key_name} on table {table.name}"
+        views |= {view.oid: (view, key) for view in grouping}
+        views |= {it.oid: (it, f"view {read.name}") for it, read in readers(related, grouping)}
+    found = list(views.values())
+    return release(
+        draft, lost, what, lambda _: on, cascades=cascades, views=found, defaults=columns
+    )
+
+
+def _rename(table: Table, name: str) -> Altered:
+    return replace(table, name=name), None
+
+
+def _set_schema(table: Table, schema: str, sequences: list[bytes], linked: str | None) -> Altered:
+    owned = map(Table.decode, sequences)
+    moved: Others = {it.oid: replace(it, version=it.version + 1, schema=schema) for it in owned}
+    if table.schema == schema:
+        return table, None
+    _check_goes_alone(table, linked, "cannot move an owned sequence into another schema")
+    return replace(table, schema=schema), None, moved
+
+
+def _set_owner(table: Table, owner: int, sequences: list[bytes], linked: str | None) -> Altered:
+    owned = map(Table.decode, sequences)
+    given: Others = {it.oid: _given(it, owner, it.version + 1) for it in owned}
+    if (table.access or Access(FIRST_ROLE)).owner != owner:
+        _check_goes_alone(table, linked, f'cannot change owner of sequence "{table.name}"')
+    return _given(table, owner, table.version), None, given
+
+
+def _set_prefix(table: Table, option: str, prefix: str | None) -> Altered:
+    """Set or reset a key prefix. The core checks it against those of other tables."""
+    if prefix is not None and not table.primary_key:
+        message = f'table "{table.name}" cannot have {option}'
+        raise InvalidDefinition(message, detail="It has no primary key.")
+    key, follow = table.prefixes
+    prefixes = (prefix, follow) if option == "phantom.key_prefix" else (key, prefix)
+    return replace(table, prefixes=prefixes), None
+
+
+def _check_goes_alone(table: Table, linked: str | None, message: str) -> None:
+    """Refuse what a sequence shares with the table that it goes with."""
+    if linked is not None:
+        detail = f'Sequence "{table.name}" is linked to table "{linked}".'
+        raise NotSupported(message, detail=detail)
+
+
+def _given(table: Table, owner: int, version: int) -> Table:
+    access = table.access or Access(FIRST_ROLE)
+    return replace(table, access=access.given_to(owner), version=version)
+
+
+def _rename_column(table: Table, name: str, new: str) -> Altered:
+    at = table.find(name)
+    if at is None:
+        raise UndefinedColumn(f'column "{name}" does not exist')
+    if table.find(new) is not None:
+        raise DuplicateColumn(f'column "{new}" of relation "{table.name}" already exists')
+    return with_column(table, at, replace(table.columns[at], name=new)), None
+
+
+def _add_column(
+    table: Table,
+    column: list[Any],
+    missing: bytes | None,
+    if_not_exists: bool,  # noqa: FBT001 - a field of a message
+) -> Altered:
+    added = replace(Column.read(column), missing=missing)
+    if table.find(added.name) is not None:
+        message = f'column "{added.name}" of relation "{table.name}" already exists'
+        if not if_not_exists:
+            raise DuplicateColumn(message)
+        return table, Remark(DuplicateColumn.sqlstate, f"{message}, skipping")
+    if len(table.columns) >= COLUMNS_MAX:
+        raise TooManyColumns(f"tables can have at most {COLUMNS_MAX} columns")
+    return replace(table, columns=(*table.columns, added)), None
+
+
+def _drop_column(
+    table: Table,
+    name: str,
+    if_exists: bool,  # noqa: FBT001 - a field of a message
+) -> Altered:
+    at = table.find(name)
+    if at is None and if_exists:
+        message = f'column "{name}" of relation "{table.name}" does not exist'
+        return table, skipped(message)
+    at = place(table, name)
+    column = table.columns[at]
+    sequences: Others = {column.default[0]: None} if isinstance(column.default, tuple) else {}
+    distribution.check_drop(table, at + 1)
+    keyless = without_key(table) if at + 1 in table.primary_key else table
+    return without_column(keyless, at), None, sequences
+
+
+def without_column(table: Table, at: int) -> Table:
+    """Return a table without the column of a place, and the columns generated from it.
+
+    Raises `NotSupported` for a column of its key.
+    """
+    for generated in table.generated_from(at):
+        table = without_column(table, generated)
+    distribution.check_drop(table, at + 1)
+    if at + 1 in table.primary_key:
+        raise NotSupported("DROP COLUMN of a primary key is not supported")
+    column = table.columns[at]
+    gone = f"........pg.dropped.{at + 1}........"
+    dropped = replace(
+        column, name=gone, not_null=False, default=None, is_dropped=True, generated=None
+    )
+    # What is over it, or says something of it together with others, goes with it.
+    indexes = (index for index in table.indexes if at + 1 not in (*index.columns, *index.included))
+    checks = (check for check in table.checks if at + 1 not in check.columns)
+    comments = (it for it in table.comments if (it.oid, it.column) != (table.oid, at + 1))
+    table = without_keys(table, [key for key in table.foreign_keys if at + 1 in key.columns])
+    kept = replace(table, indexes=tuple(indexes), checks=tuple(checks), comments=tuple(comments))
+    return with_column(kept, at, dropped)
+
+
+def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: str) -> Altered:
+    at = place(table, name)
+    distribution.check_new_type(table, at + 1, type_oid)
+    for generated in table.generated_from(at):
+        reader = table.columns[generated].name
+        raise NotSupported(
+            "cannot alter type of a column used by a generated column",
+            detail=f'Column "{name}" is used by generated column "{reader}".',
+        )
+    new = replace(table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation)
+    return with_column(table, at, new), None
+
+
+def _check_alone(draft: Draft, table: Table, name: str) -> None:
+    """Refuse another type of a column that a foreign key connects with another."""
+    number = place(table, name) + 1
+    keys = [key for key in table.foreign_keys if number in key.columns]
+    keys += [key for _, key in draft.references(table) if number in key.parent_columns]
+    if keys:
+        raise NotSupported(
+            "SET DATA TYPE of a column of a foreign key is not supported",
+            hint=f'Drop the constraint "{keys[0].name}", and add it again.',
+        )
+
+
+def _move_rows(table: Table, old: str, number: int, storage_id: int) -> Altered:
+    """Give the rows of a table another one until they are written anew."""
+    rows = distribution.old_rows(table, old, number)
+    columns = tuple(replace(column, missing=None) for column in table.columns)
+    return replace(table, storage_id=storage_id, columns=columns), None, {number: rows}
+
+
+def _add_check(table: Table, check: list[Any], oid: int) -> Altered:
+    added = replace(Check.read(check), oid=oid)
+    if has_constraint(table, added.name):
+        message = f'constraint "{added.name}" for relation "{table.name}" already exists'
+        raise DuplicateObject(message)
+    return replace(table, checks=(*table.checks, added)), None
+
+
+def _drop_constraint(
+    table: Table,
+    name: str,
+    if_exists: bool,  # noqa: FBT001 - a field of a message
+) -> Altered:
+    if table.primary_key and table.primary_key_name == name:
+        return without_key(table), None
+    index = find_index(table, name)
+    if index is not None and index.is_constraint:
+        return without_index(table, index), None
+    dropped = [check.oid for check in table.checks if check.name == name]
+    if dropped:
+        checks = tuple(check for check in table.checks if check.name != name)
+        comments = tuple(comment for comment in table.comments if comment.oid not in dropped)
+        return replace(table, checks=checks, comments=comments), None
+    keys = [key for key in table.foreign_keys if key.name == name]
+    if keys:
+        return without_keys(table, keys), None
+    message = f'constraint "{name}" of relation "{table.name}" does not exist'
+    if not if_exists:
+        raise UndefinedObject(message)
+    return table, skipped(message)
+
+
+def _rename_constraint(table: Table, name: str, new: str) -> Altered:
+    checks = tuple(
+        replace(check, name=new) if check.name == name else check for check in table.checks
+    )
+    if checks != table.checks:
+        if has_constraint(table, new):
+            message = f'constraint "{new}" for relation "{table.name}" already exists'
+            raise DuplicateObject(message)
+        return replace(table, checks=checks), None
+    if any(key.name == name for key in table.foreign_keys):
+        renamed = (replace(it, name=new) if it.name == name else it for it in table.foreign_keys)
+        return replace(table, foreign_keys=tuple(renamed)), None
+    index = find_index(table, name)
+    is_key = bool(table.primary_key) and table.primary_key_name == name
+    if not is_key and (index is None or not index.is_constraint):
+        raise UndefinedObject(f'constraint "{name}" for table "{table.name}" does not exist')
+    return renamed_index(table, name, new), None
+
+
+def _comment(table: Table, fields: list[Any]) -> Altered:
+    comment = Comment.read(fields)
+    of = (comment.class_oid, comment.oid, comment.column)
+    others = [other for other in table.comments if (other.class_oid, other.oid, other.column) != of]
+    return replace(table, comments=(*others, *([comment] if comment.text else []))), None
+
+
+#: How many unused numbers actions take.
+_NUMBERS = {
+    "move_rows": 2,
+    "add_check": 1,
+    "add_identity": 1,
+    "add_index": NewIndex.NUMBERS,
+    "add_foreign_key": NewForeignKey.NUMBERS,
+}
+
+_ACTIONS: dict[str, Callable[..., Altered]] = {
+    "rename": _rename,
+    "set_schema": _set_schema,
+    "set_owner": _set_owner,
+    "set_prefix": _set_prefix,
+    "set_search_mapping": lambda table, text: (replace(table, search_mapping=text), None),
+    "rename_column": _rename_column,
+    "add_column": _add_column,
+    "drop_column": _drop_column,
+    "set_default": rules.set_default,
+    "drop_not_null": rules.drop_not_null,
+    "set_not_null": rules.set_not_null,
+    "set_type": _set_type,
+    "move_rows": _move_rows,
+    "set_sequence": rules.set_sequence,
+    "add_identity": rules.add_identity,
+    "set_identity": rules.set_identity,
+    "drop_identity": rules.drop_identity,
+    "add_key": rules.add_key,
+    "comment": _comment,
+    "add_check": _add_check,
+    "drop_constraint": _drop_constraint,
+    "rename_constraint": _rename_constraint,
+    "validate_constraint": validated,
+    "alter_constraint": deferred,
+}

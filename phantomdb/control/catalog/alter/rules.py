@@ -1,0 +1,186 @@
+"""ALTER TABLE of the rules for a column: defaults, identity, NOT NULL, the primary key."""
+
+from dataclasses import replace
+from typing import Any
+
+from phantomdb.base.errors import Refused, Remark
+from phantomdb.control.catalog.decisions import (
+    DuplicateColumn,
+    DuplicateObject,
+    InvalidDefinition,
+    UndefinedColumn,
+    WrongSyntax,
+    skipped,
+)
+from phantomdb.control.catalog.descriptors import SERIAL, Column, SequenceOptions, Table
+from phantomdb.control.catalog.distribution import tables as distribution
+
+#: What becomes of other tables and of sequences, by their numbers.
+Others = dict[int, Table | None]
+#: A table after an action, what is told of it, and what else comes or goes.
+Altered = tuple[Table, Remark | None] | tuple[Table, Remark | None, Others]
+#: The first columns of a search index's table: name, type OID and NOT NULL.
+_DOCUMENT = [
+    ("_id", 25, True),
+    ("_source", 114, True),
+    ("_version", 20, True),
+    ("_seq_no", 20, True),
+]
+
+
+def place(table: Table, name: str) -> int:
+    """Return the index of a column. Raises `UndefinedColumn`."""
+    at = table.find(name)
+    if at is None:
+        raise UndefinedColumn(f"{_called(table, name)} does not exist")
+    return at
+
+
+def with_column(table: Table, at: int, column: Column) -> Table:
+    """Return a table with another column at an index."""
+    return replace(table, columns=(*table.columns[:at], column, *table.columns[at + 1 :]))
+
+
+def has_constraint(table: Table, name: str) -> bool:
+    """Return whether any constraint of a table has that name."""
+    names = [check.name for check in table.checks] + [key.name for key in table.foreign_keys]
+    names += [index.name for index in table.indexes if index.is_constraint]
+    return name in (table.primary_key_name, *names)
+
+
+def _called(table: Table, name: str) -> str:
+    return f'column "{name}" of relation "{table.name}"'
+
+
+def _identity_sequence(column: Column) -> int | None:
+    default = column.default
+    return default[0] if isinstance(default, tuple) and default[1] != SERIAL else None
+
+
+def set_default(table: Table, name: str, default: str | None) -> Altered:
+    """SET DEFAULT, or DROP DEFAULT."""
+    at = place(table, name)
+    if table.columns[at].generated is not None:
+        raise WrongSyntax(f"{_called(table, name)} is a generated column")
+    if _identity_sequence(table.columns[at]) is not None:
+        hint = "Use ALTER TABLE ... ALTER COLUMN ... DROP IDENTITY instead."
+        raise WrongSyntax(f"{_called(table, name)} is an identity column", hint=hint)
+    return with_column(table, at, replace(table.columns[at], default=default)), None
+
+
+def set_sequence(table: Table, name: str, sequence: int) -> Altered:
+    """SET DEFAULT `nextval(..)` of the column's own sequence."""
+    set_default(table, name, None)  # Refuses an identity column.
+    at = place(table, name)
+    return with_column(table, at, replace(table.columns[at], default=(sequence, SERIAL))), None
+
+
+def add_identity(
+    table: Table, name: str, identity: int, called: str, options: list[Any], number: int
+) -> Altered:
+    """ADD GENERATED .. AS IDENTITY, with a new sequence."""
+    at = place(table, name)
+    column, of = table.columns[at], _called(table, name)
+    if not column.not_null:
+        raise Refused(f"{of} must be declared NOT NULL before identity can be added")
+    if _identity_sequence(column) is not None:
+        raise Refused(f"{of} is already an identity column")
+    if column.default is not None or column.generated is not None:
+        raise Refused(f"{of} already has a default value")
+    own = replace(SequenceOptions.read(options), owner=(table.oid, at + 1))
+    sequence = Table(number, 1, number, table.colocation, table.schema, called, (), (), "", own)
+    changed = with_column(table, at, replace(column, default=(number, identity)))
+    return changed, None, {number: sequence}
+
+
+def set_identity(table: Table, name: str, identity: int | None) -> Altered:
+    """SET GENERATED. Without `identity`, only checks that the column is an identity column."""
+    at = place(table, name)
+    sequence = _identity_sequence(table.columns[at])
+    if sequence is None:
+        raise Refused(f"{_called(table, name)} is not an identity column")
+    if identity is None:
+        return table, None
+    return with_column(table, at, replace(table.columns[at], default=(sequence, identity))), None
+
+
+def drop_identity(
+    table: Table,
+    name: str,
+    if_exists: bool,  # noqa: FBT001 - a field of a message
+) -> Altered:
+    """DROP IDENTITY, which drops the sequence too."""
+    at = place(table, name)
+    sequence = _identity_sequence(table.columns[at])
+    if sequence is not None:
+        changed = with_column(table, at, replace(table.columns[at], default=None))
+        return changed, None, {sequence: None}
+    message = f"{_called(table, name)} is not an identity column"
+    if not if_exists:
+        raise Refused(message)
+    return table, skipped(message)
+
+
+def add_key(table: Table, name: str, columns: list[str]) -> Altered:
+    """ADD PRIMARY KEY. An earlier action has given the table empty storage."""
+    if table.primary_key:
+        raise InvalidDefinition(f'multiple primary keys for table "{table.name}" are not allowed')
+    if has_constraint(table, name):
+        message = f'constraint "{name}" for relation "{table.name}" already exists'
+        raise DuplicateObject(message)
+    key = []
+    keyed = table
+    for column in columns:
+        at = keyed.find(column)
+        if at is None:
+            raise UndefinedColumn(f'column "{column}" named in key does not exist')
+        if at + 1 in key:
+            raise DuplicateColumn(f'column "{column}" appears twice in primary key constraint')
+        key.append(at + 1)
+        keyed = with_column(keyed, at, replace(keyed.columns[at], not_null=True))
+    distribution.check_primary_key(table, key)
+    return replace(keyed, primary_key=tuple(key), primary_key_name=name), None
+
+
+def without_key(table: Table) -> Table:
+    """Return a table without its primary key. An earlier action has given it empty storage."""
+    if table.prefixes != (None, None) or table.search_mapping is not None:
+        raise InvalidDefinition(
+            f'cannot drop the primary key of table "{table.name}"',
+            detail="Redis keys or a search index find its rows by that key.",
+            hint="RESET the table's phantom options first.",
+        )
+    return replace(table, primary_key=(), primary_key_name="")
+
+
+def check_documents(table: Table, before: Table | None = None) -> None:
+    """Refuse a change that leaves a search index without the columns of its documents."""
+
+    def is_broken(of: Table) -> bool:
+        found = [(it.name, it.type_oid, it.not_null) for it in of.columns[: len(_DOCUMENT)]]
+        return of.search_mapping is not None and found != _DOCUMENT
+
+    # Earlier releases allowed such changes, and a repair may take several statements.
+    if is_broken(table) and not (before and is_broken(before)):
+        raise InvalidDefinition(
+            f'table "{table.name}" would not have the columns of a search index',
+            detail="It must begin with _id text, _source json, _version int8 and _seq_no int8, "
+            "all NOT NULL.",
+            hint="To make it an ordinary table, RESET (phantom.search_mapping) first.",
+        )
+
+
+def drop_not_null(table: Table, name: str) -> Altered:
+    """DROP NOT NULL."""
+    at = place(table, name)
+    if _identity_sequence(table.columns[at]) is not None:
+        raise WrongSyntax(f"{_called(table, name)} is an identity column")
+    if at + 1 in table.primary_key:
+        raise InvalidDefinition(f'column "{name}" is in a primary key')
+    return with_column(table, at, replace(table.columns[at], not_null=False)), None
+
+
+def set_not_null(table: Table, name: str) -> Altered:
+    """SET NOT NULL. A step of the statement checks the rows."""
+    at = place(table, name)
+    return with_column(table, at, replace(table.columns[at], not_null=True)), None

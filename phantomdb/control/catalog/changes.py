@@ -1,0 +1,382 @@
+"""Schema changes: what becomes of the tables that they name. Pure; `session` asks and answers.
+
+A change comes with the descriptors of what it names as its transaction sees them, and is decided by
+them alone. The core writes what is decided with the transaction, if they are still those; else it
+asks again. `rust_core/sql/src/schema/write.rs` writes the other side of `decode`. Sequences have
+their names among those of tables.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any, ClassVar
+
+import cbor2
+
+from phantomdb.base.errors import Remark
+from phantomdb.control.catalog import enumerations, namespaces
+from phantomdb.control.catalog.alter import AlterTable, Truncate
+from phantomdb.control.catalog.alter.rules import check_documents
+from phantomdb.control.catalog.decisions import (
+    SUCCESS,
+    Decision,
+    DuplicateTable,
+    StillDependedOn,
+    UndefinedTable,
+    WrongObjectType,
+)
+from phantomdb.control.catalog.descriptors import (
+    SERIAL,
+    Check,
+    Column,
+    Comment,
+    Descriptor,
+    Enumeration,
+    Namespace,
+    SequenceOptions,
+    Table,
+    decode_any,
+)
+from phantomdb.control.catalog.distribution import extension
+from phantomdb.control.catalog.distribution import tables as distribution
+from phantomdb.control.catalog.foreign_keys import (
+    MANY,
+    Draft,
+    NewForeignKey,
+    release,
+    release_defaults,
+)
+from phantomdb.control.catalog.indexes import CreateIndex, DropIndex, NewIndex, RenameIndex
+from phantomdb.control.catalog.keys import FIRST_SET
+from phantomdb.control.catalog.roles import changes as roles
+from phantomdb.control.catalog.roles import databases, grants
+from phantomdb.control.catalog.temporary import ClearSchema, WithSchema
+from phantomdb.control.catalog.views import CreateView, readers
+
+#: The OID of `pg_class`.
+_PG_CLASS = 1259
+
+
+def _is_there(name: str, *, if_not_exists: bool) -> Decision:
+    """Decide a CREATE whose name is taken."""
+    message = f'relation "{name}" already exists'
+    if not if_not_exists:
+        raise DuplicateTable(message)
+    return Decision(remarks=(Remark(DuplicateTable.sqlstate, f"{message}, skipping"),))
+
+
+def _placed(comment: Comment, table: Table) -> Comment:
+    """Give a comment that LIKE copied the OID of its object, in place of that object's position."""
+    if comment.column:
+        return replace(comment, oid=table.oid)
+    parts = table.indexes if comment.class_oid == _PG_CLASS else table.checks
+    return replace(comment, oid=parts[comment.oid - 1].oid)
+
+
+@dataclass(frozen=True, slots=True)
+class OwnSequence:
+    """A sequence that is made with a column: its number, how it came to it, the sequence's name."""
+
+    column: int
+    identity: int
+    name: str
+    options: SequenceOptions
+
+
+@dataclass(frozen=True, slots=True)
+class CreateTable:
+    """CREATE TABLE; `table` has no numbers yet, `there` is what has its name.
+
+    `taken` is what has the names of its indexes, as far as they were said; `related` are the tables
+    that it refers to.
+    """
+
+    table: Table
+    sequences: tuple[OwnSequence, ...]
+    indexes: tuple[NewIndex, ...]
+    if_not_exists: bool
+    there: Table | None
+    taken: tuple[Table | None, ...]
+    related: tuple[Table, ...] = ()
+    foreign_keys: tuple[NewForeignKey, ...] = ()
+
+    @property
+    def numbers_wanted(self) -> int:
+        """How many unused numbers it takes: two a table and an index, one for the others."""
+        others = len(self.sequences) + len(self.table.checks)
+        keys = NewForeignKey.NUMBERS * len(self.foreign_keys)
+        return 2 + others + NewIndex.NUMBERS * len(self.indexes) + keys
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Decide, with as many unused numbers as are wanted. Raises `DuplicateTable`."""
+        if self.there is not None:
+            return _is_there(self.table.name, if_not_exists=self.if_not_exists)
+        said = next((holder for holder in self.taken if holder is not None), None)
+        if said is not None:
+            held = {said.name, said.primary_key_name, *(index.name for index in said.indexes)}
+            name = next(index.name for index in self.indexes if index.name in held)
+            raise DuplicateTable(f'relation "{name}" already exists')
+        unused = iter(numbers)
+        oid, storage_id = next(unused), next(unused)
+        tables: dict[int, Descriptor | None] = {}
+        columns = list(self.table.columns)
+        for own in self.sequences:
+            number = next(unused)
+            column = columns[own.column - 1]
+            columns[own.column - 1] = replace(column, default=(number, own.identity))
+            options = replace(own.options, owner=(oid, own.column))
+            tables[number] = _sequence(number, self.table.schema, own.name, options)
+        checks = tuple(replace(check, oid=next(unused)) for check in self.table.checks)
+        made = replace(
+            self.table, oid=oid, storage_id=storage_id, columns=tuple(columns), checks=checks
+        )
+        for index in self.indexes:
+            made = index.added_to(made, unused)
+        for key in self.foreign_keys:
+            made = key.added_to(made, next(unused))
+        draft = Draft(self.related)
+        draft.put(replace(made, comments=tuple(_placed(it, made) for it in made.comments)))
+        return Decision({**draft.decision().objects, **tables})
+
+
+@dataclass(frozen=True, slots=True)
+class CreateSequence:
+    """CREATE SEQUENCE; `there` is what has its name."""
+
+    numbers_wanted: ClassVar[int] = 1
+
+    schema: str
+    name: str
+    options: SequenceOptions
+    if_not_exists: bool
+    there: Table | None
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Decide, with an unused number. Raises `DuplicateTable`."""
+        if self.there is not None:
+            return _is_there(self.name, if_not_exists=self.if_not_exists)
+        [oid] = numbers
+        return Decision({oid: _sequence(oid, self.schema, self.name, self.options)})
+
+
+@dataclass(frozen=True, slots=True)
+class AlterSequence:
+    """ALTER SEQUENCE; `options` are what it is like then, `there` is what has its name."""
+
+    name: str
+    options: SequenceOptions
+    restarts: bool
+    if_exists: bool
+    there: Table | None
+
+    @property
+    def numbers_wanted(self) -> int:
+        """How many unused numbers it takes: one if it begins anew, elsewhere."""
+        return int(self.restarts)
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Decide, with as many unused numbers. Raises `UndefinedTable`, `WrongObjectType`."""
+        if self.there is None:
+            message = f'relation "{self.name}" does not exist'
+            if not self.if_exists:
+                raise UndefinedTable(message)
+            return Decision(remarks=(Remark(SUCCESS, f"{message}, skipping"),))
+        if self.there.sequence is None:
+            raise WrongObjectType(f'"{self.name}" is not a sequence')
+        [storage_id] = numbers if self.restarts else [self.there.storage_id]
+        version = self.there.version + 1
+        altered = replace(self.there, version=version, storage_id=storage_id, sequence=self.options)
+        return Decision({altered.oid: altered})
+
+
+@dataclass(frozen=True, slots=True)
+class Drop:
+    """DROP of `names`, all of a `kind`; `there` has what has each, or `None`."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    kind: str
+    names: tuple[str, ...]
+    if_exists: bool
+    cascades: bool
+    #: The numbers of sequences that go with columns of the tables.
+    owned: tuple[int, ...]
+    there: tuple[Table | None, ...]
+    related: tuple[Table, ...] = ()
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Decide; no numbers are wanted.
+
+        Raises `UndefinedTable`, `WrongObjectType`, `StillDependedOn`.
+        """
+        assert not numbers
+        dropped: dict[int, Table] = {}
+        remarks = []
+        for name, table in zip(self.names, self.there, strict=True):
+            if table is not None:
+                self._check(name, table)
+                dropped[table.oid] = table
+            elif self.if_exists:
+                remarks.append(Remark(SUCCESS, f'{self.kind} "{name}" does not exist, skipping'))
+            else:
+                raise UndefinedTable(f'{self.kind} "{name}" does not exist')
+        draft = Draft([*self.related, *self.there])
+        lost = [it for table in dropped.values() for it in draft.references(table)]
+        lost = [(child, key) for child, key in lost if child.oid not in dropped]
+        views = readers([*self.related, *self.there], list(dropped.values()))
+        what = MANY if len(self.names) > 1 else f"{self.kind} {self.names[0]}"
+        gone = [*dropped.values(), *(it for it in self.related if it.oid in self.owned)]
+        remarks += release(
+            draft,
+            lost,
+            what,
+            lambda key: f"table {dropped[key.parent].name}",
+            cascades=self.cascades,
+            views=[(it, f"{read.kind} {read.name}") for it, read in views],
+            defaults=release_defaults(draft, self.related, gone),
+        )
+        for table in dropped.values():
+            draft.drop(table)
+        decision = draft.decision(remarks)
+        return replace(decision, objects=decision.objects | dict.fromkeys(self.owned))
+
+    def _check(self, name: str, table: Table) -> None:
+        found = table.kind if table.name == name else "index"
+        if found != self.kind:
+            hint = f"Use DROP {found.upper()} to remove a{'n' * (found == 'index')} {found}."
+            raise WrongObjectType(f'"{name}" is not a {self.kind}', hint=hint)
+        owner, attnum = (table.sequence and table.sequence.owner) or (0, 0)
+        for other in (it for it in self.related if it.oid == owner):
+            column = other.columns[attnum - 1]
+            if isinstance(column.default, tuple) and column.default[1] != SERIAL:
+                of = f"column {column.name} of table {other.name}"
+                message = f"cannot drop sequence {table.name} because {of} requires it"
+                raise StillDependedOn(message, hint=f"You can drop {of} instead.")
+
+
+Change = (
+    CreateTable
+    | CreateSequence
+    | AlterSequence
+    | CreateIndex
+    | AlterTable
+    | RenameIndex
+    | Truncate
+    | Drop
+    | DropIndex
+    | namespaces.NamespaceChange
+    | ClearSchema
+    | CreateView
+    | roles.RoleChange
+    | databases.DatabaseChange
+    | grants.GrantRights
+    | enumerations.CreateType
+    | enumerations.AlterType
+    | enumerations.DropTypes
+    | distribution.Distribute
+    | extension.CreateExtension
+    | extension.DropExtension
+)
+
+
+def decode(encoded: bytes) -> Change | WithSchema:
+    """Read a change with the descriptors of what it names."""
+    *fields, schema = cbor2.loads(encoded)
+    change = _decode(fields)
+    return change if schema is None else WithSchema(change, schema)
+
+
+def _decode(encoded: list[Any]) -> Change:
+    (kind, *fields), encoded_tables, encoded_related, encoded_keys = encoded
+    of_roles = roles.decode(kind, fields, encoded_related)
+    if of_roles is not None:
+        return of_roles
+    of_databases = databases.decode(kind, fields, encoded_tables)
+    if of_databases is not None:
+        return of_databases
+    if kind == "grant" and fields[0] == "database":
+        return grants.decode(fields, [databases.read(it) for it in encoded_tables])
+    found = tuple(None if it is None else decode_any(it) for it in encoded_tables)
+    connected = [decode_any(it) for it in encoded_related]
+    related = tuple(it for it in connected if isinstance(it, Table))
+    types = tuple(it for it in connected if isinstance(it, Enumeration))
+    other = (
+        enumerations.decode(kind, fields, found, related)
+        or namespaces.decode(kind, fields, found, (related, types))
+        or extension.decode(kind, fields, found)
+    )
+    if other is not None:
+        return other
+    keys = tuple(NewForeignKey.read(key) for key in encoded_keys)
+    return _decode_of_relations([kind, *fields], found, related, keys)
+
+
+def _decode_of_relations(
+    change: list[Any],
+    found: tuple[Table | Namespace | Enumeration | None, ...],
+    related: tuple[Table, ...],
+    keys: tuple[NewForeignKey, ...],
+) -> Change:
+    kind, *fields = change
+    there = tuple(it for it in found if it is None or isinstance(it, Table))
+    match kind:
+        case "create_table":
+            return replace(_create_table(fields, there), related=related, foreign_keys=keys)
+        case "create_sequence":
+            schema, name, said, if_not_exists = fields
+            return CreateSequence(schema, name, SequenceOptions.read(said), if_not_exists, there[0])
+        case "alter_table":
+            names, actions, if_exists = fields
+            return AlterTable(tuple(names), tuple(actions), if_exists, there, related, keys)
+        case "create_index":
+            name, index, if_not_exists = fields
+            return CreateIndex(name, NewIndex.read(index), if_not_exists, there)
+        case "rename_index":
+            name, new, if_exists = fields
+            return RenameIndex(name, new, if_exists, there)
+        case "alter_sequence":
+            name, said, restarts, if_exists = fields
+            return AlterSequence(name, SequenceOptions.read(said), restarts, if_exists, there[0])
+        case "truncate":
+            names, cascades, sequences = fields
+            restarted = tuple(map(Table.decode, sequences))
+            return Truncate(tuple(names), cascades, restarted, there, related)
+        case "drop":
+            what, names, if_exists, cascades, owned = fields
+            if what == "index":
+                return DropIndex(tuple(names), if_exists, cascades, there, related)
+            return Drop(what, tuple(names), if_exists, cascades, tuple(owned), there, related)
+        case "create_view":
+            view, replaces, becomes_temporary = fields
+            return CreateView(Table.decode(view), replaces, becomes_temporary, there[0])
+        case "grant":
+            return grants.decode(
+                fields, tuple(it for it in found if not isinstance(it, Enumeration))
+            )
+        case "distribute":
+            return distribution.decode(fields, there)
+        case "clear_schema":
+            return ClearSchema(fields[0], related)
+    raise AssertionError(f"a schema change of kind {kind}")
+
+
+def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateTable:
+    schema, name, columns, key, key_name, sequences, indexes, checks = fields[:8]
+    if_not_exists, *options = fields[8:]
+    prefixes, mapping, comments = options or ((None, None), None, ())
+    read = tuple(Column.read(column) for column in columns)
+    table = Table(0, 1, 0, FIRST_SET, schema, name, read, tuple(key), key_name)
+    table = replace(table, search_mapping=mapping, comments=tuple(map(Comment.read, comments)))
+    table = replace(
+        table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes)
+    )
+    check_documents(table)
+    own = tuple(
+        OwnSequence(column, identity, of, SequenceOptions.read(options))
+        for column, identity, of, options in sequences
+    )
+    new = tuple(NewIndex.read(index) for index in indexes)
+    return CreateTable(table, own, new, if_not_exists, there[0], there[1:])
+
+
+def _sequence(oid: int, schema: str, name: str, options: SequenceOptions) -> Table:
+    return Table(oid, 1, oid, FIRST_SET, schema, name, (), (), "", options)

@@ -1,0 +1,78 @@
+"""The result of a schema change, and the errors that all changes share.
+
+Each change has `numbers_wanted`, the count of fresh OIDs that it needs, and `decide(numbers)`,
+which returns a `Decision`.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from phantomdb.base.errors import PhantomError, Remark
+from phantomdb.control.catalog.descriptors import Descriptor
+
+#: The SQLSTATE of a plain notice.
+SUCCESS = "00000"
+#: The SQLSTATE of a warning.
+WARNING = "01000"
+
+
+class DuplicateTable(PhantomError, sqlstate="42P07"):
+    """A relation with that name already exists."""
+
+
+class UndefinedTable(PhantomError, sqlstate="42P01"):
+    """No relation has that name."""
+
+
+class UndefinedObject(PhantomError, sqlstate="42704"):
+    """No object of that kind has that name."""
+
+
+class UndefinedColumn(PhantomError, sqlstate="42703"):
+    """The table has no column of that name."""
+
+
+class WrongObjectType(PhantomError, sqlstate="42809"):
+    """The name belongs to another kind of object."""
+
+
+class DuplicateColumn(PhantomError, sqlstate="42701"):
+    """The table has a column of that name."""
+
+
+class DuplicateObject(PhantomError, sqlstate="42710"):
+    """The table has a constraint of that name."""
+
+
+class WrongSyntax(PhantomError, sqlstate="42601"):
+    """Another statement does that."""
+
+
+class InvalidDefinition(PhantomError, sqlstate="42P16"):
+    """A table cannot be like that."""
+
+
+class StillDependedOn(PhantomError, sqlstate="2BP01"):
+    """Other objects depend on the one being dropped."""
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """New descriptors by OID (`None` for a dropped object), and notices for the client."""
+
+    objects: dict[int, Descriptor | None] = field(default_factory=dict)
+    remarks: tuple[Remark, ...] = ()
+
+
+def skipped(message: str) -> Remark:
+    """Return the notice for an IF EXISTS that found nothing."""
+    return Remark(SUCCESS, f"{message}, skipping")
+
+
+def cascaded(gone: Sequence[str]) -> list[Remark]:
+    """Return the notice that lists the objects dropped by CASCADE."""
+    named = [f"drop cascades to {called}" for called in gone]
+    if len(named) <= 1:
+        return [Remark(SUCCESS, message) for message in named]
+    message = f"drop cascades to {len(named)} other objects"
+    return [Remark(SUCCESS, message, detail="\n".join(named))]

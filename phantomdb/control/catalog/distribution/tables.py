@@ -1,0 +1,169 @@
+"""The descriptors that `create_distributed_table` and its siblings produce.
+
+The core has checked the arguments (`rust_core/sql/src/schema/distribution.rs`). A table whose rows
+move gets empty storage for itself and its indexes. A hidden table keeps the old rows under the old
+distribution until the statement's steps have copied them.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Literal
+
+from phantomdb.base.errors import NotSupported, Remark
+from phantomdb.control.catalog.decisions import WARNING, Decision
+from phantomdb.control.catalog.descriptors import Descriptor, Reference, Sharding, Table
+
+#: Types whose equal values have equal keys, and so equal hashes: integers; text and varchar.
+_HASH_FAMILIES = (frozenset({20, 21, 23}), frozenset({25, 1043}))
+#: The fewest copies with which a shard survives the loss of a node.
+_COPIES = 3
+_UNDISTRIBUTE = "Call undistribute_table() first, or distribute the table by another column."
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Colocation:
+    """Sets that hold the shards of tables with one type of distribution column."""
+
+    first_set: int
+    count: int
+    type_oid: int
+
+
+@dataclass(frozen=True, slots=True)
+class ShardRequest:
+    """The shards that a table needs, and the colocations `in_use` in all databases.
+
+    `colocate_with` is Citus's keyword, or the first set of the table that the user named.
+    """
+
+    count: int
+    type_oid: int
+    colocate_with: Literal["default", "none"] | int
+    in_use: tuple[Colocation, ...] = ()
+    copies: int = _COPIES
+
+
+@dataclass(frozen=True, slots=True)
+class Redistributed:
+    """A table with its new distribution column, and the name for its old rows if they move."""
+
+    table: Table
+    column: int
+    hidden: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Distribute:
+    """Gives tables a new distribution. A `ShardRequest` needs `first_set` before `decide`."""
+
+    tables: tuple[Redistributed, ...]
+    target: ShardRequest | Reference | None
+    first_set: int | None = None
+
+    @property
+    def numbers_wanted(self) -> int:
+        """The count of unused numbers needed: for hidden tables, and for new storage."""
+        return sum(2 + len(it.table.indexes) for it in self.tables if it.hidden is not None)
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors."""
+        unused = iter(numbers)
+        objects: dict[int, Descriptor | None] = {}
+        for changed in self.tables:
+            table = changed.table
+            if changed.hidden is not None:
+                hidden = old_rows(table, changed.hidden, next(unused))
+                objects[hidden.oid] = hidden
+                table = _emptied(table, unused)
+            distribution = self._distribution(changed.column)
+            objects[table.oid] = replace(
+                table, version=table.version + 1, distribution=distribution
+            )
+        return Decision(objects, self._warnings())
+
+    def _warnings(self) -> tuple[Remark, ...]:
+        if not isinstance(self.target, ShardRequest) or self.target.copies >= _COPIES:
+            return ()
+        is_single = self.target.copies == 1
+        copies = "only one copy" if is_single else "only two copies"
+        risk = "If its disk fails, their rows are lost." if is_single else ""
+        warning = Remark(
+            WARNING,
+            f'each shard of table "{self.tables[0].table.name}" has {copies}',
+            hint="Set phantom.shard_copies to 3 to survive the loss of a node.",
+            detail=f"While a node is down, its shards are unavailable. {risk}".strip(),
+        )
+        return (warning,)
+
+    def _distribution(self, column: int) -> Sharding | Reference | None:
+        if not isinstance(self.target, ShardRequest):
+            return self.target
+        assert self.first_set is not None, "shards are placed before the change is decided"
+        return Sharding(column, self.first_set, self.target.count)
+
+
+def decode(fields: Sequence[Any], there: Sequence[Table | None]) -> Distribute:
+    """Read a change in the form that `DistributionChange::write` produces."""
+    changes, target = fields
+    tables = [table for table in there if table is not None]
+    changed = tuple(Redistributed(it, *own) for it, own in zip(tables, changes, strict=True))
+    if isinstance(target, str):
+        return Distribute(changed, Reference() if target == "reference" else None)
+    count, type_oid, colocate_with, in_use, copies = target
+    colocations = tuple(Colocation(*it) for it in in_use)
+    return Distribute(changed, ShardRequest(count, type_oid, colocate_with, colocations, copies))
+
+
+def old_rows(table: Table, name: str, oid: int) -> Table:
+    """Return a hidden table that reads the rows of `table` where they are now."""
+    return Table(
+        oid,
+        1,
+        table.storage_id,
+        table.colocation,
+        table.schema,
+        name,
+        tuple(replace(column, default=None) for column in table.columns),
+        table.primary_key,
+        table.primary_key_name,
+        distribution=table.sharding,
+    )
+
+
+def _emptied(table: Table, unused: Iterator[int]) -> Table:
+    return replace(
+        table,
+        storage_id=next(unused),
+        columns=tuple(replace(column, missing=None) for column in table.columns),
+        indexes=tuple(replace(index, storage_id=next(unused)) for index in table.indexes),
+    )
+
+
+def check_drop(table: Table, attnum: int) -> None:
+    """Raise `NotSupported` if a column that is to be dropped is the distribution column."""
+    if table.sharding and table.sharding.column == attnum:
+        name = table.columns[attnum - 1].name
+        message = f'cannot drop distribution column "{name}" of table "{table.name}"'
+        raise NotSupported(message, hint=_UNDISTRIBUTE)
+
+
+def check_new_type(table: Table, attnum: int, type_oid: int) -> None:
+    """Raise `NotSupported` for a type that would end the colocation of a table's rows."""
+    column = table.columns[attnum - 1]
+    types = {column.type_oid, type_oid}
+    hashes_alike = len(types) == 1 or any(types <= family for family in _HASH_FAMILIES)
+    if table.sharding and table.sharding.column == attnum and not hashes_alike:
+        of = f'distribution column "{column.name}" of table "{table.name}"'
+        detail = "Values of the new type would belong to other shards."
+        raise NotSupported(f"cannot change the type of {of}", detail=detail, hint=_UNDISTRIBUTE)
+
+
+def check_primary_key(table: Table, key: Sequence[int]) -> None:
+    """Raise `NotSupported` for a primary key without the distribution column."""
+    if table.sharding and table.sharding.column not in key:
+        name = table.columns[table.sharding.column - 1].name
+        raise NotSupported(
+            f'cannot add this primary key to distributed table "{table.name}"',
+            detail=f'The key does not contain the distribution column "{name}".',
+            hint="Add the column to the key, or use a UNIQUE constraint instead.",
+        )

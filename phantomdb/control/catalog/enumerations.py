@@ -1,0 +1,333 @@
+"""CREATE, ALTER and DROP TYPE for enumerated types.
+
+Rows store a label's position, which never changes and increases in label order. Positions leave
+gaps, and a new label takes the middle of one.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, ClassVar
+
+from phantomdb.base.errors import LimitExceeded, PhantomError, Remark, UsageError
+from phantomdb.control.catalog.alter import without_column
+from phantomdb.control.catalog.decisions import (
+    Decision,
+    DuplicateObject,
+    StillDependedOn,
+    UndefinedObject,
+    cascaded,
+    skipped,
+)
+from phantomdb.control.catalog.descriptors import Descriptor, Enumeration, Label, Table
+from phantomdb.control.catalog.foreign_keys import (
+    CASCADE_HINT,
+    MANY,
+    Draft,
+    has_key_over,
+    shown,
+    without_keys,
+)
+from phantomdb.control.catalog.views import readers, readers_of_column
+
+#: Positions are below this.
+_END = 1 << 32
+#: The usual distance between labels. It allows twenty insertions before the same label.
+_GAP = 1 << 20
+#: The smallest distance between the labels of a new type.
+_GAP_MIN = 1 << 16
+
+
+class DuplicateLabel(PhantomError, sqlstate="23505"):
+    """A type would have the same label twice."""
+
+
+class TooManyLabels(LimitExceeded):
+    """There are too many labels, in total or in one gap."""
+
+
+def first_positions(count: int) -> list[int]:
+    """Return the positions of a new type's labels. Raises `TooManyLabels`."""
+    gap = min(_GAP, _END // (count + 1))
+    if gap < _GAP_MIN:
+        raise TooManyLabels(f"a type can have at most {_END // _GAP_MIN - 1} labels")
+    return [gap // 2 + at * gap for at in range(count)]
+
+
+def position_between(before: int, after: int) -> int | None:
+    """Return a position between two, which may be 0 and `_END`; `None` if there is none."""
+    position = (before + after) // 2
+    if after == _END:
+        position = min(position, before + _GAP)
+    return position if position > before else None
+
+
+def _undefined(name: str) -> UndefinedObject:
+    return UndefinedObject(f'type "{name}" does not exist')
+
+
+def _checked_free(name: str, taken: Iterable[Descriptor | None]) -> None:
+    """Refuse a name that a type or a table has, since a table's row type shares its name."""
+    for it in taken:
+        is_type = isinstance(it, Enumeration)
+        if is_type or (isinstance(it, Table) and it.name == name and it.sequence is None):
+            raise DuplicateObject(f'type "{name}" already exists')
+
+
+@dataclass(frozen=True, slots=True)
+class CreateType:
+    """CREATE TYPE .. AS ENUM. `taken` has the objects that already use the name."""
+
+    schema: str
+    name: str
+    labels: tuple[str, ...]
+    taken: tuple[Descriptor | None, ...]
+
+    @property
+    def numbers_wanted(self) -> int:
+        """The OIDs needed: one per label, and three to find an even-odd pair for the type."""
+        return 3 + len(self.labels)
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors.
+
+        Raises `DuplicateObject`, `DuplicateLabel`, `TooManyLabels`.
+        """
+        _checked_free(self.name, self.taken)
+        oid = numbers[0] + numbers[0] % 2
+        assert oid + 1 in numbers[:3], "its arrays have the next number"
+        for at, label in enumerate(self.labels):
+            if label in self.labels[:at]:
+                raise DuplicateLabel(
+                    'duplicate key value violates unique constraint "pg_enum_typid_label_index"',
+                    detail=f"Key (enumtypid, enumlabel)=({oid}, {label}) already exists.",
+                )
+        positions = first_positions(len(self.labels))
+        labels = map(Label, numbers[3:], positions, self.labels)
+        return Decision({oid: Enumeration(oid, 1, self.schema, self.name, tuple(labels))})
+
+
+@dataclass(frozen=True, slots=True)
+class AlterType:
+    """ALTER TYPE and COMMENT ON TYPE. `change` returns the new type, or only a notice.
+
+    `there` is the type. `taken` has the objects that already use its new name, if it is renamed.
+    """
+
+    said: str
+    numbers_wanted: int
+    change: Callable[[Enumeration, Sequence[int]], Enumeration | Remark]
+    there: Descriptor | None
+    taken: tuple[Descriptor | None, ...] = ()
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `UndefinedObject`, or as `change` does."""
+        if not isinstance(self.there, Enumeration):
+            raise _undefined(self.said)
+        changed = self.change(self.there, numbers)
+        if isinstance(changed, Remark):
+            return Decision(remarks=(changed,))
+        _checked_free(changed.name, self.taken)
+        changed = replace(changed, version=self.there.version + 1)
+        return Decision({changed.oid: changed})
+
+
+@dataclass(frozen=True, slots=True)
+class AddLabel:
+    """ADD VALUE: before or after `beside`, or at the end."""
+
+    text: str
+    beside: str | None
+    is_after: bool
+    if_not_exists: bool
+
+    def __call__(self, of: Enumeration, numbers: Sequence[int]) -> Enumeration | Remark:
+        """Return the type with the label.
+
+        Raises `DuplicateObject`, `UsageError` or `TooManyLabels`.
+        """
+        texts = [label.text for label in of.labels]
+        if self.text in texts:
+            message = f'enum label "{self.text}" already exists'
+            if not self.if_not_exists:
+                raise DuplicateObject(message)
+            return Remark(DuplicateObject.sqlstate, f"{message}, skipping")
+        at = len(texts)
+        if self.beside is not None:
+            at = _place(texts, self.beside) + self.is_after
+        positions = [0, *(label.position for label in of.labels), _END]
+        position = position_between(positions[at], positions[at + 1])
+        if position is None:
+            where = " and ".join(f'"{text}"' for text in texts[max(at - 1, 0) : at + 1])
+            raise TooManyLabels(
+                f"no position is left for another label next to {where} of enum {of.name}",
+                hint="Create a new type with all labels, and change the columns to it.",
+            )
+        [oid] = numbers
+        label = Label(oid, position, self.text)
+        return replace(of, labels=(*of.labels[:at], label, *of.labels[at:]))
+
+
+def _place(texts: Sequence[str], text: str) -> int:
+    if text not in texts:
+        raise UsageError(f'"{text}" is not an existing enum label')
+    return texts.index(text)
+
+
+def _rename_label(text: str, new: str, of: Enumeration) -> Enumeration:
+    texts = [label.text for label in of.labels]
+    at = _place(texts, text)
+    if new in texts:
+        raise DuplicateObject(f'enum label "{new}" already exists')
+    renamed = replace(of.labels[at], text=new)
+    return replace(of, labels=(*of.labels[:at], renamed, *of.labels[at + 1 :]))
+
+
+@dataclass(frozen=True, slots=True)
+class DropTypes:
+    """DROP TYPE. `related` includes all tables that depend on the types."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    names: tuple[str, ...]
+    if_exists: bool
+    cascades: bool
+    there: tuple[Descriptor | None, ...]
+    related: tuple[Table, ...]
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `UndefinedObject`, `StillDependedOn`."""
+        assert not numbers
+        dropped: dict[int, Enumeration] = {}
+        remarks = []
+        for name, it in zip(self.names, self.there, strict=True):
+            if isinstance(it, Enumeration):
+                dropped[it.oid] = it
+            elif self.if_exists:
+                remarks.append(skipped(f'type "{name}" does not exist'))
+            else:
+                raise _undefined(name)
+        draft = Draft(self.related)
+        lost = [
+            it
+            for of in dropped.values()
+            for it in release_type(draft, self.related, of, cascades=self.cascades)
+        ]
+        if lost and not self.cascades:
+            is_one = len(self.names) == 1
+            what, them = (f"type {self.names[0]}", "it") if is_one else (MANY, "them")
+            message = f"cannot drop {what} because other objects depend on {them}"
+            detail = "\n".join(f"{gone} depends on {why}" for gone, why in lost)
+            raise StillDependedOn(message, detail=detail, hint=CASCADE_HINT)
+        remarks += cascaded([gone for gone, _ in lost])
+        decision = draft.decision(remarks)
+        return replace(decision, objects={**decision.objects, **dict.fromkeys(dropped)})
+
+
+def release_type(
+    draft: Draft, tables: Sequence[Table], of: Enumeration, *, cascades: bool
+) -> Iterator[tuple[str, str]]:
+    """Drop a type's dependents in PostgreSQL's order, yielding each with its dependency.
+
+    Raises `NotSupported` if a cascade reaches something that cannot be dropped.
+    """
+    name = of.name if of.schema == "public" else f"{of.schema}.{of.name}"
+    before = sorted(tables, key=lambda table: table.oid)
+    # A view that names the type is reported under it, even if it also reads a dropped column.
+    naming = [it for it in before if it.view and any(ty.oid == of.oid for ty in it.view.types)]
+    others = [it for it in before if it not in naming]
+    for type_oid, called in ((of.oid + 1, f"type {name}[]"), (of.oid, f"type {name}")):
+        for table in before:
+            if table.view is None:
+                ty = (type_oid, called)
+                yield from _release_columns(draft, others, table, ty, cascades=cascades)
+            if type_oid == of.oid:
+                yield from _release_texts(draft, table, of, called)
+                views = [(table, called)] if table in naming else []
+                yield from _release_views(draft, tables, views)
+
+
+def _release_columns(
+    draft: Draft, tables: Sequence[Table], before: Table, of: tuple[int, str], *, cascades: bool
+) -> Iterator[tuple[str, str]]:
+    type_oid, called = of
+    for at in reversed(range(len(before.columns))):
+        table, column = draft.get(before.oid), before.columns[at]
+        names_it = column.generated and f'pg_type."{type_oid}"' in column.generated.text
+        if table is None or column.is_dropped or not (column.type_oid == type_oid or names_it):
+            continue
+        what = f"column {column.name} of table {shown(table)}"
+        yield what, called
+        if at + 1 in table.primary_key and not cascades:
+            continue  # The drop fails anyway, with the dependency error.
+        now = without_column(table, at)
+        draft.put(now)
+        for child, key in list(draft.references(now)):
+            if not has_key_over(now, key.parent_columns):
+                yield f"constraint {key.name} on table {shown(child)}", what
+                draft.put(without_keys(draft.get(child.oid) or child, [key]))
+        views = [(view, what) for view in readers_of_column(tables, before, at + 1)]
+        yield from _release_views(draft, tables, views)
+
+
+def _release_texts(
+    draft: Draft, before: Table, of: Enumeration, called: str
+) -> Iterator[tuple[str, str]]:
+    """Drop defaults, constraints and indexes whose expressions name the type."""
+    table = draft.get(before.oid)
+    if table is None:
+        return
+    columns = list(table.columns)
+    for at, column in enumerate(columns):
+        if isinstance(column.default, str) and of.kept_name in column.default:
+            yield f"default value for column {column.name} of table {shown(table)}", called
+            columns[at] = replace(column, default=None)
+    checks = [check for check in table.checks if of.kept_name in check.condition]
+    for check in checks:
+        yield f"constraint {check.name} on table {shown(table)}", called
+    indexes = [
+        index for index in table.indexes if any(of.kept_name in it.text for it in index.formulas)
+    ]
+    for index in indexes:
+        yield f"index {shown(replace(table, name=index.name))}", called
+    if checks or indexes or tuple(columns) != table.columns:
+        left = tuple(check for check in table.checks if check not in checks)
+        others = tuple(index for index in table.indexes if index not in indexes)
+        draft.put(replace(table, columns=tuple(columns), checks=left, indexes=others))
+
+
+def _release_views(
+    draft: Draft, tables: Sequence[Table], views: Sequence[tuple[Table, str]]
+) -> Iterator[tuple[str, str]]:
+    """Drop views, and those that read them."""
+    others = readers(tables, [view for view, _ in views])
+    for view, why in [*views, *((view, f"view {shown(read)}") for view, read in others)]:
+        if draft.get(view.oid) is not None:
+            yield f"view {shown(view)}", why
+            draft.drop(view)
+
+
+def decode(
+    kind: str,
+    fields: Sequence[Any],
+    there: tuple[Descriptor | None, ...],
+    related: tuple[Table, ...],
+) -> CreateType | AlterType | DropTypes | None:
+    """Decode a type change from `rust_core/sql/src/schema/enumeration.rs`, or return `None`."""
+    match kind, *fields:
+        case "create_type", schema, name, labels:
+            return CreateType(schema, name, tuple(labels), there[1:])
+        case "drop_types", names, if_exists, cascades:
+            return DropTypes(tuple(names), if_exists, cascades, there, related)
+        case "add_label", said, text, beside, is_after, if_not_exists:
+            return AlterType(said, 1, AddLabel(text, beside, is_after, if_not_exists), there[0])
+        case "rename_label", said, text, new:
+            return AlterType(said, 0, lambda it, _: _rename_label(text, new, it), there[0])
+        case "rename_type", said, new:
+            return AlterType(said, 0, lambda it, _: replace(it, name=new), there[0], there[1:])
+        case "move_type", said, new:
+            return AlterType(said, 0, lambda it, _: replace(it, schema=new), there[0], there[1:])
+        case "own_type", said, owner:
+            return AlterType(said, 0, lambda it, _: it.given_to(owner), there[0])
+        case "comment_type", said, text:
+            return AlterType(said, 0, lambda it, _: replace(it, comment=text), there[0])
+    return None

@@ -1,0 +1,261 @@
+"""Foreign keys, and the dependencies that block a DROP.
+
+A foreign key is stored in the child table's descriptor, and the parent lists its children. One
+change can therefore affect several tables. A `Draft` collects them, and gives each its next
+version.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, ClassVar
+
+from phantomdb.base.errors import Remark
+from phantomdb.control.catalog.decisions import (
+    Decision,
+    StillDependedOn,
+    UndefinedColumn,
+    UndefinedObject,
+    WrongObjectType,
+    cascaded,
+)
+from phantomdb.control.catalog.descriptors import (
+    DEFERRAL,
+    SERIAL,
+    UNPROVEN,
+    Descriptor,
+    ForeignKey,
+    Table,
+)
+
+#: The prefix of temporary schemas.
+TEMPORARY = "pg_temp_"
+#: PostgreSQL's wording when one DROP names several objects.
+MANY = "desired object(s)"
+CASCADE_HINT = "Use DROP ... CASCADE to drop the dependent objects too."
+
+
+class Draft:
+    """The tables of a schema change, before and after it."""
+
+    def __init__(self, tables: Iterable[Table | None]) -> None:
+        """Start from the existing descriptors."""
+        self._before = {table.oid: table for table in tables if table is not None}
+        self._now: dict[int, Table | None] = {}
+
+    def get(self, oid: int) -> Table | None:
+        """Return a table with the changes so far."""
+        return self._now.get(oid, self._before.get(oid))
+
+    def put(self, table: Table) -> None:
+        """Add or replace a table, and update the parents of its foreign keys."""
+        before = self.get(table.oid)
+        old = () if before is None else before.foreign_keys
+        self._now[table.oid] = table
+        for key in table.foreign_keys:
+            if key not in old:
+                self._refer(table.oid, key.parent, refers=True)
+        left = [key.parent for key in table.foreign_keys]
+        for parent in dict.fromkeys(key.parent for key in old):
+            if parent not in left:
+                self._refer(table.oid, parent, refers=False)
+
+    def drop(self, table: Table) -> None:
+        """Remove a table."""
+        self._now[table.oid] = None
+        for parent in dict.fromkeys(key.parent for key in table.foreign_keys):
+            self._refer(table.oid, parent, refers=False)
+
+    def _refer(self, child: int, parent: int, *, refers: bool) -> None:
+        table = self.get(parent)
+        if table is None:
+            return
+        others = tuple(oid for oid in table.referenced_by if oid != child)
+        # Even a known child gives the parent a new version, so that its writers see the new key.
+        referenced_by = (*others, child) if refers else others
+        self._now[parent] = replace(table, referenced_by=referenced_by)
+
+    def references(self, parent: Table) -> Iterator[tuple[Table, ForeignKey]]:
+        """Yield the foreign keys that reference a table, each with its child table."""
+        for oid in parent.referenced_by:
+            child = self.get(oid)
+            if child is not None:
+                yield from ((child, key) for key in child.foreign_keys if key.parent == parent.oid)
+
+    def decision(self, remarks: Sequence[Remark] = ()) -> Decision:
+        """Return all changed descriptors, each with its next version."""
+        objects: dict[int, Descriptor | None] = {}
+        for oid, table in self._now.items():
+            before = self._before.get(oid)
+            if before is not None and table is not None:
+                objects[oid] = replace(table, version=before.version + 1)
+            else:
+                objects[oid] = table
+        return Decision(objects, tuple(remarks))
+
+
+@dataclass(frozen=True, slots=True)
+class NewForeignKey:
+    """A foreign key to be created. `parent` is 0 for a self-reference."""
+
+    name: str
+    columns: tuple[str, ...]
+    parent: int
+    parent_columns: tuple[int, ...]
+    on_delete: int
+    on_update: int
+    set_columns: tuple[int, ...] = ()
+    flags: int = 0
+
+    #: The number of fresh OIDs needed.
+    NUMBERS: ClassVar[int] = 1
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "NewForeignKey":
+        """Decode the fields that `rust_core/sql/src/foreign_keys.rs` writes."""
+        name, columns, parent, parent_columns, on_delete, on_update, set_columns, *others = fields
+        named = (name, tuple(columns), parent, tuple(parent_columns))
+        return cls(*named, on_delete, on_update, tuple(set_columns), *others)
+
+    def added_to(self, table: Table, oid: int) -> Table:
+        """Return `table` with this foreign key. Raises `UndefinedColumn`."""
+        columns = []
+        for name in self.columns:
+            at = table.find(name)
+            if at is None:
+                message = f'column "{name}" referenced in foreign key constraint does not exist'
+                raise UndefinedColumn(message)
+            columns.append(at + 1)
+        key = ForeignKey(
+            oid,
+            self.name,
+            tuple(columns),
+            self.parent or table.oid,
+            self.parent_columns,
+            self.on_delete,
+            self.on_update,
+            self.set_columns,
+            self.flags,
+        )
+        return replace(table, foreign_keys=(*table.foreign_keys, key))
+
+
+def shown(table: Table) -> str:
+    """Return a table's name for messages, qualified unless its schema is public or temporary."""
+    is_usual = table.schema == "public" or table.schema.startswith(TEMPORARY)
+    return table.name if is_usual else f"{table.schema}.{table.name}"
+
+
+def without_keys(table: Table, keys: Iterable[ForeignKey]) -> Table:
+    """Return a table without some of its foreign keys."""
+    gone = {key.oid for key in keys}
+    return replace(table, foreign_keys=tuple(it for it in table.foreign_keys if it.oid not in gone))
+
+
+def deferred(table: Table, name: str, deferral: int) -> tuple[Table, None]:
+    """Return `table` with the named foreign key's deferral changed.
+
+    Raises `UndefinedObject`, or `WrongObjectType` for another kind of constraint.
+    """
+    keys = (
+        replace(it, flags=it.flags & ~DEFERRAL | deferral) if it.name == name else it
+        for it in table.foreign_keys
+    )
+    now = replace(table, foreign_keys=tuple(keys))
+    if any(it.name == name for it in now.foreign_keys):
+        return now, None
+    called = f'constraint "{name}" of relation "{table.name}"'
+    if name in _kept_by_indexes(table) or any(it.name == name for it in table.checks):
+        raise WrongObjectType(f"{called} is not a foreign key constraint")
+    raise UndefinedObject(f"{called} does not exist")
+
+
+def _kept_by_indexes(table: Table) -> list[str]:
+    unique = [index.name for index in table.indexes if index.is_constraint]
+    return [*unique, table.primary_key_name] if table.primary_key else unique
+
+
+def validated(table: Table, name: str) -> tuple[Table, None]:
+    """Return `table` with the named constraint marked as valid for all rows.
+
+    Raises `UndefinedObject`, or `WrongObjectType` for a unique or primary key constraint.
+    """
+    checks = (replace(it, is_unproven=it.is_unproven and it.name != name) for it in table.checks)
+    keys = (
+        replace(it, flags=it.flags & ~UNPROVEN) if it.name == name else it
+        for it in table.foreign_keys
+    )
+    now = replace(table, checks=tuple(checks), foreign_keys=tuple(keys))
+    if name in [it.name for it in now.checks] + [it.name for it in now.foreign_keys]:
+        return now, None
+    called = f'constraint "{name}" of relation "{table.name}"'
+    if name in _kept_by_indexes(table):
+        raise WrongObjectType(f"{called} is not a foreign key or check constraint")
+    raise UndefinedObject(f"{called} does not exist")
+
+
+def has_key_over(table: Table, columns: Sequence[int]) -> bool:
+    """Return whether some key or unique index keeps these columns unique."""
+    unique = [index.columns for index in table.indexes if index.is_unique and index.is_plain]
+    return set(columns) in [set(table.primary_key), *unique]
+
+
+def release_defaults(
+    draft: Draft, tables: Iterable[Table], gone: Sequence[Table]
+) -> list[tuple[str, str]]:
+    """Drop the defaults that name a relation in `gone`, except in tables that are in `gone` too.
+
+    Returns each default and the relation that it depends on, in words.
+    """
+    oids = {relation.oid for relation in gone}
+    staying = sorted({table.oid for table in tables} - oids)
+    released = []
+    for relation in gone:
+        literal = f"'{relation.oid}'::regclass"
+        for table in filter(None, map(draft.get, staying)):
+            columns = list(table.columns)
+            for at, column in enumerate(columns):
+                is_named = isinstance(column.default, str) and literal in column.default
+                if is_named or column.default == (relation.oid, SERIAL):
+                    called = f"default value for column {column.name} of table {shown(table)}"
+                    released.append((called, f"{relation.kind} {shown(relation)}"))
+                    columns[at] = replace(column, default=None)
+            if tuple(columns) != table.columns:
+                draft.put(replace(table, columns=tuple(columns)))
+    return released
+
+
+def release(
+    draft: Draft,
+    dependent: Sequence[tuple[Table, ForeignKey]],
+    what: str,
+    on: Callable[[ForeignKey], str],
+    *,
+    cascades: bool,
+    views: Sequence[tuple[Table, str]] = (),
+    defaults: Sequence[tuple[str, str]] = (),
+) -> list[Remark]:
+    """Drop the foreign keys and views that depend on `what`, and return the notices.
+
+    `views` pairs each view with a description of its dependency. `defaults` comes from
+    `release_defaults`. Raises `StillDependedOn` unless `cascades` is set.
+    """
+    if not dependent and not views and not defaults:
+        return []
+    named = [called for called, _ in defaults]
+    named += [f"constraint {key.name} on table {child.name}" for child, key in dependent]
+    named += [f"view {shown(view)}" for view, _ in views]
+    if not cascades:
+        it = "them" if what == MANY else "it"
+        message = f"cannot drop {what} because other objects depend on {it}"
+        on_what = [relation for _, relation in defaults]
+        on_what += [on(key) for _, key in dependent] + [read for _, read in views]
+        pairs = zip(named, on_what, strict=True)
+        detail = "\n".join(f"{name} depends on {other}" for name, other in pairs)
+        raise StillDependedOn(message, detail=detail, hint=CASCADE_HINT)
+    for child, key in dependent:
+        now = draft.get(child.oid)
+        if now is not None:
+            draft.put(without_keys(now, [key]))
+    for view, _ in views:
+        draft.drop(view)
+    return cascaded(named)

@@ -1,0 +1,231 @@
+"""Schema changes for indexes and UNIQUE constraints.
+
+An index is stored in its table's descriptor. Its name shares the namespace of relations, and
+looking that name up yields the table.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, ClassVar
+
+from phantomdb.base.errors import NotSupported
+from phantomdb.control.catalog.decisions import (
+    Decision,
+    DuplicateTable,
+    StillDependedOn,
+    UndefinedColumn,
+    UndefinedObject,
+    UndefinedTable,
+    WrongObjectType,
+    skipped,
+)
+from phantomdb.control.catalog.descriptors import (
+    ForeignKey,
+    Formula,
+    Index,
+    KeyExpression,
+    Table,
+    read_formulas,
+)
+from phantomdb.control.catalog.foreign_keys import Draft, has_key_over, release
+
+
+@dataclass(frozen=True, slots=True)
+class NewIndex:
+    """An index to be created.
+
+    `keys` has each column's name with its flags, as in `Index`. An expression's name is empty.
+    """
+
+    name: str
+    keys: tuple[tuple[str, int], ...]
+    is_unique: bool
+    is_constraint: bool
+    nulls_are_equal: bool
+    expressions: tuple[KeyExpression, ...] = ()
+    condition: Formula | None = None
+    hnsw: tuple[int | None, ...] | None = None
+    included: tuple[str, ...] = ()
+
+    #: The OIDs needed: one for the index, and one for its storage.
+    NUMBERS: ClassVar[int] = 2
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "NewIndex":
+        """Decode the fields that `rust_core/sql/src/schema/write.rs` writes."""
+        name, keys, *flags = fields[:5]
+        plain = cls(name, tuple((column, of) for column, of in keys), *flags)
+        expressions, condition = read_formulas(fields[5:7])
+        hnsw = tuple(fields[7]) if fields[7:] and fields[7] else None
+        plain = replace(plain, included=tuple(fields[8]) if fields[8:] else ())
+        return replace(plain, expressions=expressions, condition=condition, hnsw=hnsw)
+
+    def added_to(self, table: Table, numbers: Iterator[int]) -> Table:
+        """Return `table` with this index. Raises `UndefinedColumn` or `DuplicateTable`."""
+        names = {table.name, *(index.name for index in table.indexes)}
+        if self.name in names or (table.primary_key and self.name == table.primary_key_name):
+            raise DuplicateTable(f'relation "{self.name}" already exists')
+        keys = [(self._number(table, name), flags) for name, flags in self.keys]
+        index = Index(
+            next(numbers),
+            next(numbers),
+            self.name,
+            tuple(keys),
+            self.is_unique,
+            self.is_constraint,
+            self.nulls_are_equal,
+            self.expressions,
+            self.condition,
+            self.hnsw,
+            tuple(self._number(table, name) for name in self.included),
+        )
+        return replace(table, indexes=(*table.indexes, index))
+
+    def _number(self, table: Table, name: str) -> int:
+        """Return a column's number, or 0 for the empty name of an expression."""
+        at = table.find(name) if name else -1
+        if at is None:
+            in_key = " named in key" if self.is_constraint else ""
+            raise UndefinedColumn(f'column "{name}"{in_key} does not exist')
+        return at + 1
+
+
+def checked_free(names: Sequence[str], there: Sequence[Table | None]) -> None:
+    """Raise `DuplicateTable` if a relation already has one of the names."""
+    for name, taken in zip(names, there, strict=True):
+        if taken is not None:
+            raise DuplicateTable(f'relation "{name}" already exists')
+
+
+def find_index(table: Table, name: str) -> Index | None:
+    """Return the index with that name. The primary key's index is not included."""
+    return next((index for index in table.indexes if index.name == name), None)
+
+
+def without_index(table: Table, index: Index) -> Table:
+    """Return a table without one of its indexes."""
+    return replace(table, indexes=tuple(other for other in table.indexes if other != index))
+
+
+def renamed_index(table: Table, name: str, new: str) -> Table:
+    """Return `table` with an index renamed, which may be the primary key's."""
+    if table.primary_key and table.primary_key_name == name:
+        return replace(table, primary_key_name=new)
+    indexes = (replace(it, name=new) if it.name == name else it for it in table.indexes)
+    return replace(table, indexes=tuple(indexes))
+
+
+@dataclass(frozen=True, slots=True)
+class CreateIndex:
+    """CREATE INDEX. `there` has the table, then any relation that has the index's name."""
+
+    numbers_wanted: ClassVar[int] = NewIndex.NUMBERS
+
+    table: str
+    index: NewIndex
+    if_not_exists: bool
+    there: tuple[Table | None, ...]
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors.
+
+        Raises `UndefinedTable`, `DuplicateTable`, `UndefinedColumn`.
+        """
+        table = self.there[0]
+        if table is None:
+            raise UndefinedTable(f'relation "{self.table}" does not exist')
+        kind = table.kind if table.name == self.table else "index"
+        if kind != "table":
+            message = f'cannot create index on relation "{self.table}"'
+            many = "indexes" if kind == "index" else f"{kind}s"
+            detail = f"This operation is not supported for {many}."
+            raise WrongObjectType(message, detail=detail)
+        if any(self.there[1:]):
+            message = f'relation "{self.index.name}" already exists'
+            if not self.if_not_exists:
+                raise DuplicateTable(message)
+            remark = replace(skipped(message), sqlstate=DuplicateTable.sqlstate)
+            return Decision(remarks=(remark,))
+        changed = self.index.added_to(table, iter(numbers))
+        return Decision({table.oid: replace(changed, version=table.version + 1)})
+
+
+@dataclass(frozen=True, slots=True)
+class RenameIndex:
+    """ALTER INDEX .. RENAME. `there` has the index's table, and any holder of the new name."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    name: str
+    new: str
+    if_exists: bool
+    there: tuple[Table | None, ...]
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `UndefinedTable`, `DuplicateTable`."""
+        assert not numbers
+        table, taken = self.there
+        if table is None:
+            message = f'relation "{self.name}" does not exist'
+            if not self.if_exists:
+                raise UndefinedTable(message)
+            return Decision(remarks=(skipped(message),))
+        checked_free([self.new], [taken])
+        if table.name == self.name:
+            raise NotSupported("ALTER INDEX .. RENAME of a table is not supported")
+        changed = renamed_index(table, self.name, self.new)
+        return Decision({table.oid: replace(changed, version=table.version + 1)})
+
+
+@dataclass(frozen=True, slots=True)
+class DropIndex:
+    """DROP INDEX. `there` has the table of each of `names`, or `None`."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    names: tuple[str, ...]
+    if_exists: bool
+    cascades: bool
+    there: tuple[Table | None, ...]
+    related: tuple[Table, ...] = ()
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors.
+
+        Raises `UndefinedObject`, `WrongObjectType`, `StillDependedOn`.
+        """
+        assert not numbers
+        draft = Draft([*self.related, *self.there])
+        remarks = []
+        for name, table in zip(self.names, self.there, strict=True):
+            if table is None:
+                message = f'index "{name}" does not exist'
+                if not self.if_exists:
+                    raise UndefinedObject(message)
+                remarks.append(skipped(message))
+                continue
+            index = self._checked(name, table)
+            now = without_index(draft.get(table.oid) or table, index)
+            draft.put(now)
+            referring = draft.references(now)
+            lost = [it for it in referring if not has_key_over(now, it[1].parent_columns)]
+            on = f"index {name}"
+            remarks += release(draft, lost, on, partial(_named, on), cascades=self.cascades)
+        return draft.decision(remarks)
+
+    def _checked(self, name: str, table: Table) -> Index:
+        if table.name == name:
+            kind = "table" if table.sequence is None else "sequence"
+            hint = f"Use DROP {kind.upper()} to remove a {kind}."
+            raise WrongObjectType(f'"{name}" is not an index', hint=hint)
+        index = find_index(table, name)
+        if index is None or index.is_constraint:
+            of = f"constraint {name} on table {table.name}"
+            message = f"cannot drop index {name} because {of} requires it"
+            raise StillDependedOn(message, hint=f"You can drop {of} instead.")
+        return index
+
+
+def _named(index: str, _: ForeignKey) -> str:
+    return index

@@ -1,0 +1,511 @@
+"""CREATE, ALTER and DROP ROLE, and GRANT of one role to another, with their permission checks.
+
+A change arrives with the roles that it names, all roles that those belong to, and the calling role.
+`rust_core/sql/src/schema/role.rs` writes what `decode` reads.
+
+- A membership is stored in the member. Changing one gives both roles a new version, so two
+  concurrent changes cannot create a cycle.
+- Only superusers may create or alter superusers.
+- A member of `phantom_admin` can make a token for a superuser. So CREATEROLE alone may neither
+  create, alter or drop that role or its members, nor change who belongs to them.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, ClassVar, Literal
+
+from phantomdb.base.errors import InUse, NotSupported, PhantomError, Remark
+from phantomdb.control.catalog.decisions import (
+    SUCCESS,
+    WARNING,
+    Decision,
+    DuplicateObject,
+    StillDependedOn,
+    UndefinedObject,
+    skipped,
+)
+from phantomdb.control.catalog.descriptors import Descriptor
+from phantomdb.control.catalog.roles.access import FIRST_ROLE
+from phantomdb.control.catalog.roles.descriptor import Attribute, Membership, Role
+
+#: The role whose only, implicit, member is the database's owner.
+_DATABASE_OWNER = "pg_database_owner"
+#: The role whose members have all rights in the admin API.
+_ADMIN = "phantom_admin"
+#: The networks that a role may log in from. This is not a session setting.
+_LOGIN_FROM = "phantom.login_from"
+#: The first OID of a user-created role. Lower ones are built in.
+_FIRST_OID = 16_384
+
+
+class Denied(PhantomError, sqlstate="42501"):
+    """The calling role lacks the permission."""
+
+
+class WrongGrant(PhantomError, sqlstate="0LP01"):
+    """The grant is invalid, for example because it would create a cycle."""
+
+
+class Reserved(PhantomError, sqlstate="42939"):
+    """The name is reserved for the system."""
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The role options of a statement. `None` keeps a value; `False` or "" clears the password."""
+
+    given: Attribute
+    taken: Attribute
+    connection_limit: int | None
+    valid_until: int | None
+    password: str | Literal[False] | None
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "Options":
+        """Decode the fields that the core sends."""
+        given, taken, *others = fields
+        return cls(Attribute(given), Attribute(taken), *others)
+
+    @property
+    def named(self) -> Attribute:
+        """The attributes that the statement sets or clears."""
+        return self.given | self.taken
+
+    @property
+    def is_password_alone(self) -> bool:
+        """Whether the statement changes only the password."""
+        others = self.connection_limit is None and self.valid_until is None
+        return self.password is not None and others and not self.named
+
+    @property
+    def remarks(self) -> list[Remark]:
+        """The notices for the client."""
+        if self.password != "":
+            return []
+        return [Remark(SUCCESS, "empty string is not a valid password, clearing password")]
+
+    def said_of(self, role: Role) -> Role:
+        """Return `role` with these options applied."""
+        changed = replace(role, attributes=role.attributes & ~self.taken | self.given)
+        if self.connection_limit is not None:
+            changed = replace(changed, connection_limit=self.connection_limit)
+        if self.valid_until is not None:
+            changed = replace(changed, valid_until=self.valid_until)
+        if self.password is not None:
+            changed = replace(changed, password=self.password or None)
+        return changed
+
+
+class Roles:
+    """The roles of a change, before and after it, and the calling role."""
+
+    def __init__(self, found: Iterable[Role], by: str, session: str) -> None:
+        """Start from the existing roles."""
+        self._before = {role.oid: role for role in found}
+        self._now: dict[int, Role | None] = {}
+        self.by = self.find(by)
+        self.session = self.find(session)
+        self._is_called_by_admin = self.by is not None and self.is_admin(self.by)
+
+    def get(self, oid: int) -> Role | None:
+        """Return a role with the changes so far."""
+        return self._now.get(oid, self._before.get(oid))
+
+    def all(self) -> list[Role]:
+        """Return all roles, with the changes so far."""
+        return [role for oid in {**self._before, **self._now} if (role := self.get(oid))]
+
+    def find(self, name: str) -> Role | None:
+        """Return the role of a name, if there is one."""
+        return next((role for role in self.all() if role.name == name), None)
+
+    def named(self, name: str) -> Role:
+        """Return the role of a name. Raises `UndefinedObject`."""
+        role = self.find(name)
+        if role is None:
+            raise UndefinedObject(f'role "{name}" does not exist')
+        return role
+
+    def put(self, role: Role) -> None:
+        """Add or replace a role."""
+        self._now[role.oid] = role
+
+    def drop(self, role: Role) -> None:
+        """Remove a role, and all memberships in it."""
+        self._now[role.oid] = None
+        for other in self.all():
+            left = tuple(it for it in other.member_of if it.role != role.oid)
+            if left != other.member_of:
+                self.put(replace(other, member_of=left))
+
+    def may(self, attribute: Attribute) -> bool:
+        """Return whether the calling role has an attribute, or is a superuser."""
+        by = self.by
+        return by is not None and (by.has(Attribute.SUPERUSER) or by.has(attribute))
+
+    def check(self, attribute: Attribute, otherwise: str) -> None:
+        """Raise `Denied` with the message `otherwise`, unless `may(attribute)`."""
+        if not self.may(attribute):
+            raise Denied(otherwise)
+
+    def is_member(self, role: Role, of: Role) -> bool:
+        """Return whether `role` is `of`, or a direct or indirect member of it."""
+        seen, left = set(), [role.oid]
+        while left:
+            oid = left.pop()
+            if oid == of.oid:
+                return True
+            found = self.get(oid)
+            if oid not in seen and found is not None:
+                left += [it.role for it in found.member_of]
+            seen.add(oid)
+        return False
+
+    def is_admin(self, role: Role) -> bool:
+        """Return whether `role` is `phantom_admin`, or a direct or indirect member of it."""
+        admin = self.find(_ADMIN)
+        return admin is not None and self.is_member(role, admin)
+
+    def check_may_manage(self, role: Role, action: str) -> None:
+        """Raise `Denied` if `role` has the rights of `phantom_admin`, and the calling role not."""
+        if role.name != _ADMIN and not self.is_admin(role):
+            return
+        if not self.may(Attribute.SUPERUSER) and not self._is_called_by_admin:
+            raise Denied(
+                f'permission denied to {action} role "{role.name}"',
+                detail=f"Only superusers and members of {_ADMIN} may manage it and its members.",
+            )
+
+    def decision(self, remarks: Sequence[Remark] = ()) -> Decision:
+        """Return all changed roles, each with its next version."""
+        objects: dict[int, Descriptor | None] = {}
+        for oid, role in self._now.items():
+            before = self._before.get(oid)
+            version = 0 if before is None else before.version
+            objects[oid] = None if role is None else replace(role, version=version + 1)
+        return Decision(objects, tuple(remarks))
+
+
+def _check_members(roles: Roles, role: Role) -> None:
+    """Raise `Denied` unless the calling role may change the members of `role`."""
+    if role.has(Attribute.SUPERUSER):
+        roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
+        return
+    own = () if roles.by is None else roles.by.member_of
+    if not any(it.role == role.oid and it.is_admin for it in own):
+        roles.check(Attribute.CREATEROLE, f'must have admin option on role "{role.name}"')
+        roles.check_may_manage(role, "change the members of")
+
+
+def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Remark]:
+    """Make roles members of another. Raises `UndefinedObject`, `Denied`, `WrongGrant`."""
+    members = list(members)
+    role = roles.named(name)
+    if members:
+        _check_members(roles, role)
+        if role.name == _DATABASE_OWNER:
+            raise PhantomError(f'role "{name}" cannot have explicit members')
+    remarks = []
+    for member in map(roles.named, members):
+        if member.name == _DATABASE_OWNER:
+            raise PhantomError(f'role "{member.name}" cannot be a member of any role')
+        if roles.is_member(role, member):
+            raise WrongGrant(f'role "{name}" is a member of role "{member.name}"')
+        old = next((it for it in member.member_of if it.role == role.oid), None)
+        if old is not None and (old.is_admin or not is_admin):
+            message = f'role "{member.name}" is already a member of role "{name}"'
+            remarks.append(Remark(SUCCESS, message))
+            continue
+        grantor = 0 if roles.by is None else roles.by.oid
+        others = tuple(it for it in member.member_of if it != old)
+        new = Membership(role.oid, is_admin, grantor)
+        roles.put(replace(member, member_of=(*others, new)))
+        roles.put(roles.named(name))  # A new version makes concurrent membership changes conflict.
+    return remarks
+
+
+def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Remark]:
+    """Revoke memberships, or with `is_admin` only their admin option."""
+    role = roles.named(name)
+    _check_members(roles, role)
+    remarks = []
+    for member in map(roles.named, members):
+        old = next((it for it in member.member_of if it.role == role.oid), None)
+        if old is None:
+            message = f'role "{member.name}" is not a member of role "{name}"'
+            remarks.append(Remark(WARNING, message))
+            continue
+        left = [it for it in member.member_of if it != old]
+        if is_admin:
+            left.append(replace(old, is_admin=False))
+        roles.put(replace(member, member_of=tuple(left)))
+    return remarks
+
+
+def _check_name(name: str) -> None:
+    if name.startswith("pg_"):
+        detail = 'Role names starting with "pg_" are reserved.'
+        raise Reserved(f'role name "{name}" is reserved', detail=detail)
+
+
+@dataclass(frozen=True, slots=True)
+class CreateRole:
+    """CREATE ROLE."""
+
+    numbers_wanted: ClassVar[int] = 1
+
+    roles: Roles
+    name: str
+    options: Options
+    member_of: tuple[str, ...]
+    members: tuple[str, ...]
+    admins: tuple[str, ...]
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `Denied`, `DuplicateObject`, `UndefinedObject`."""
+        roles, given = self.roles, self.options.given
+        for attribute, kind in _DEAR.items():
+            if attribute in given:
+                message = f"must be superuser to create {kind}"
+                roles.check(Attribute.SUPERUSER, message)
+        roles.check(Attribute.CREATEROLE, "permission denied to create role")
+        if roles.find(self.name) is not None:
+            raise DuplicateObject(f'role "{self.name}" already exists')
+        [oid] = numbers
+        role = self.options.said_of(Role(oid, 0, self.name, Attribute(0)))
+        roles.check_may_manage(role, "create")
+        roles.put(role)
+        remarks = self.options.remarks
+        for other in self.member_of:
+            remarks += _add(roles, other, [self.name], is_admin=False)
+        remarks += _add(roles, self.name, self.admins, is_admin=True)
+        remarks += _add(roles, self.name, self.members, is_admin=False)
+        return roles.decision(remarks)
+
+
+#: Attributes that only superusers may grant, with the wording for the error.
+_DEAR = {
+    Attribute.SUPERUSER: "superusers",
+    Attribute.REPLICATION: "replication users",
+    Attribute.BYPASSRLS: "bypassrls users",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class AlterRole:
+    """ALTER ROLE with options."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    roles: Roles
+    name: str
+    options: Options
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `Denied`, `UndefinedObject`."""
+        assert not numbers
+        roles = self.roles
+        role = roles.named(self.name)
+        named = self.options.named
+        if role.has(Attribute.SUPERUSER) or Attribute.SUPERUSER in named:
+            message = "must be superuser to alter superuser roles or change superuser attribute"
+            roles.check(Attribute.SUPERUSER, message)
+        elif role.has(Attribute.REPLICATION) or Attribute.REPLICATION in named:
+            message = "must be superuser to alter replication roles or change replication attribute"
+            roles.check(Attribute.SUPERUSER, message)
+        elif Attribute.BYPASSRLS in named:
+            roles.check(Attribute.SUPERUSER, "must be superuser to change bypassrls attribute")
+        elif role != roles.by or not self.options.is_password_alone:
+            roles.check(Attribute.CREATEROLE, "permission denied")
+        roles.check_may_manage(role, "alter")
+        altered = self.options.said_of(role)
+        if role.oid == FIRST_ROLE and not altered.has(Attribute.SUPERUSER):
+            # No role might be left that could restore the attribute.
+            raise Denied("permission denied: bootstrap user must be superuser")
+        roles.put(altered)
+        return roles.decision(self.options.remarks)
+
+
+@dataclass(frozen=True, slots=True)
+class RenameRole:
+    """ALTER ROLE .. RENAME."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    roles: Roles
+    name: str
+    new: str
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `Denied`, `DuplicateObject`, `NotSupported`."""
+        assert not numbers
+        roles = self.roles
+        role = roles.named(self.name)
+        if role == roles.session:
+            raise NotSupported("session user cannot be renamed")
+        if role == roles.by:
+            raise NotSupported("current user cannot be renamed")
+        _check_name(self.name)
+        _check_name(self.new)
+        if roles.find(self.new) is not None:
+            raise DuplicateObject(f'role "{self.new}" already exists')
+        if role.has(Attribute.SUPERUSER):
+            roles.check(Attribute.SUPERUSER, "must be superuser to rename superusers")
+        roles.check(Attribute.CREATEROLE, "permission denied to rename role")
+        renamed = replace(role, name=self.new)
+        roles.check_may_manage(role, "rename")
+        roles.check_may_manage(renamed, "create")
+        roles.put(renamed)
+        return roles.decision()
+
+
+@dataclass(frozen=True, slots=True)
+class SetRole:
+    """ALTER ROLE .. SET. No `value` means RESET, and no `setting` means RESET ALL."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    roles: Roles
+    name: str
+    setting: str
+    value: str | None
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `Denied`, `UndefinedObject`."""
+        assert not numbers
+        roles = self.roles
+        role = roles.named(self.name)
+        # A role may change its own settings, but not where it may log in from.
+        is_own = role == roles.by and self.setting != _LOGIN_FROM
+        if role.has(Attribute.SUPERUSER):
+            roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
+        elif not is_own:
+            roles.check(Attribute.CREATEROLE, "permission denied")
+        roles.check_may_manage(role, "alter")
+        settings = {name: it for name, it in role.settings if self.setting or name == _LOGIN_FROM}
+        if self.value is not None:
+            settings[self.setting] = self.value
+        else:
+            settings.pop(self.setting, None)
+        roles.put(replace(role, settings=tuple(settings.items())))
+        return roles.decision()
+
+
+@dataclass(frozen=True, slots=True)
+class CommentRole:
+    """COMMENT ON ROLE."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    roles: Roles
+    name: str
+    text: str | None
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `Denied`, `UndefinedObject`."""
+        assert not numbers
+        role = self.roles.named(self.name)
+        if role.has(Attribute.SUPERUSER):
+            self.roles.check(Attribute.SUPERUSER, "must be superuser")
+        self.roles.check(Attribute.CREATEROLE, "must have CREATEROLE privilege")
+        self.roles.put(replace(role, comment=self.text))
+        return self.roles.decision()
+
+
+@dataclass(frozen=True, slots=True)
+class GrantRole:
+    """GRANT and REVOKE of roles; `is_admin` is their ADMIN OPTION."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    roles: Roles
+    names: tuple[str, ...]
+    members: tuple[str, ...]
+    is_admin: bool
+    revokes: bool
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `Denied`, `WrongGrant`, `UndefinedObject`."""
+        assert not numbers
+        change: Callable[..., list[Remark]] = _remove if self.revokes else _add
+        remarks: list[Remark] = []
+        for name in self.names:
+            remarks += change(self.roles, name, self.members, is_admin=self.is_admin)
+        return self.roles.decision(remarks)
+
+
+@dataclass(frozen=True, slots=True)
+class DropRole:
+    """DROP ROLE."""
+
+    numbers_wanted: ClassVar[int] = 0
+
+    roles: Roles
+    names: tuple[str, ...]
+    if_exists: bool
+    #: For each role, the objects that it owns or has privileges on.
+    held: tuple[tuple[str, ...], ...]
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors.
+
+        Raises `Denied`, `UndefinedObject`, `InUse`, `StillDependedOn`.
+        """
+        assert not numbers
+        roles, remarks = self.roles, []
+        roles.check(Attribute.CREATEROLE, "permission denied to drop role")
+        for name, held in zip(self.names, self.held, strict=True):
+            role = roles.find(name)
+            if role is None:
+                message = f'role "{name}" does not exist'
+                if not self.if_exists:
+                    raise UndefinedObject(message)
+                remarks.append(skipped(message))
+                continue
+            if role == roles.by:
+                raise InUse("current user cannot be dropped")
+            if role == roles.session:
+                raise InUse("session user cannot be dropped")
+            if role.has(Attribute.SUPERUSER):
+                roles.check(Attribute.SUPERUSER, "must be superuser to drop superusers")
+            roles.check_may_manage(role, "drop")
+            if role.oid < _FIRST_OID:
+                why = "because it is required by the database system"
+                raise StillDependedOn(f"cannot drop role {name} {why}")
+            if held:
+                message = f'role "{name}" cannot be dropped because some objects depend on it'
+                raise StillDependedOn(message, detail="\n".join(held))
+            roles.drop(role)
+        return roles.decision(remarks)
+
+
+RoleChange = CreateRole | AlterRole | RenameRole | SetRole | CommentRole | GrantRole | DropRole
+
+
+def decode(kind: str, fields: Sequence[Any], encoded: Sequence[bytes]) -> RoleChange | None:
+    """Decode a role change with the roles that it involves, or return `None`."""
+    if not kind.endswith("_role"):
+        return None
+    by, session, *words = fields
+    roles = Roles(map(Role.decode, encoded), by, session)
+    match kind:
+        case "create_role":
+            name, options, *lists = words
+            member_of, members, admins = map(tuple, lists)
+            return CreateRole(roles, name, Options.read(options), member_of, members, admins)
+        case "alter_role":
+            name, options = words
+            return AlterRole(roles, name, Options.read(options))
+        case "rename_role":
+            return RenameRole(roles, *words)
+        case "set_role":
+            return SetRole(roles, *words)
+        case "comment_role":
+            return CommentRole(roles, *words)
+        case "grant_role":
+            names, members, is_admin, revokes = words
+            return GrantRole(roles, tuple(names), tuple(members), is_admin, revokes)
+        case "drop_role":
+            names, if_exists, held = words
+            return DropRole(roles, tuple(names), if_exists, tuple(map(tuple, held)))
+    raise AssertionError(f"a change of roles of kind {kind}")

@@ -1,0 +1,107 @@
+"""Descriptors of cluster-wide objects: roles and databases.
+
+`rust_core/sql/src/catalog/roles` reads the same bytes.
+"""
+
+from dataclasses import dataclass
+from enum import IntFlag
+
+import cbor2
+
+from phantomdb.control.catalog.keys import FIRST_SET
+from phantomdb.control.catalog.roles.access import Access
+
+#: A role descriptor's format and kind, and the schema in which role names are stored.
+FORMAT, KIND, SCHEMA = 1, 8, "pg_authid"
+#: The kind of a database's descriptor.
+DATABASE = 10
+
+
+class Attribute(IntFlag):
+    """A role's attributes, which are not inherited."""
+
+    SUPERUSER = 1
+    INHERIT = 2
+    CREATEROLE = 4
+    CREATEDB = 8
+    LOGIN = 16
+    REPLICATION = 32
+    BYPASSRLS = 64
+
+
+@dataclass(frozen=True, slots=True)
+class Membership:
+    """A membership in the role with this OID."""
+
+    role: int
+    is_admin: bool
+    grantor: int
+
+
+@dataclass(frozen=True, slots=True)
+class Role:
+    """A role. Version 0 is a built-in role that has never been changed."""
+
+    oid: int
+    version: int
+    name: str
+    attributes: Attribute = Attribute.INHERIT
+    connection_limit: int = -1
+    #: Microseconds since 2000-01-01 UTC.
+    valid_until: int | None = None
+    password: str | None = None
+    comment: str | None = None
+    member_of: tuple[Membership, ...] = ()
+    settings: tuple[tuple[str, str], ...] = ()
+
+    def has(self, attribute: Attribute) -> bool:
+        """Return whether the role itself has an attribute."""
+        return attribute in self.attributes
+
+    def encode(self) -> bytes:
+        """Return the descriptor as CBOR."""
+        head = [FORMAT, self.oid, self.version, 0, FIRST_SET, KIND, SCHEMA, self.name]
+        own = [int(self.attributes), self.connection_limit, self.valid_until]
+        members = [[it.role, it.is_admin, it.grantor] for it in self.member_of]
+        settings = [list(setting) for setting in self.settings]
+        return cbor2.dumps([*head, *own, self.password, self.comment, members, settings])
+
+    @classmethod
+    def decode(cls, encoded: bytes) -> "Role":
+        """Decode a descriptor, ignoring fields that a newer release has appended."""
+        _, oid, version, _, _, _, _, name, *own = cbor2.loads(encoded)[:15]
+        attributes, connection_limit, valid_until, password, comment, members, settings = own
+        return cls(
+            oid,
+            version,
+            name,
+            Attribute(attributes),
+            connection_limit,
+            valid_until,
+            password,
+            comment,
+            tuple(Membership(*member[:3]) for member in members),
+            tuple((setting, value) for setting, value in settings),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Database:
+    """A database."""
+
+    oid: int
+    version: int
+    name: str
+    comment: str | None
+    access: Access
+
+    def encode(self) -> bytes:
+        """Return the descriptor as CBOR."""
+        head = [FORMAT, self.oid, self.version, 0, FIRST_SET, DATABASE, "", self.name]
+        return cbor2.dumps([*head, self.comment, self.access.write()])
+
+    @classmethod
+    def decode(cls, encoded: bytes) -> "Database":
+        """Decode a descriptor, ignoring fields that a newer release has appended."""
+        _, oid, version, _, _, _, _, name, comment, access = cbor2.loads(encoded)[:10]
+        return cls(oid, version, name, comment, Access.read(access))

@@ -1,0 +1,71 @@
+"""CREATE VIEW, and the lookup of views that depend on a table or column.
+
+A view records its tables as they were, so they may be renamed or gain columns. Whatever the view
+reads cannot be dropped without it.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import ClassVar
+
+from phantomdb.base.errors import Remark
+from phantomdb.control.catalog.decisions import SUCCESS, Decision, DuplicateTable, WrongObjectType
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.keys import FIRST_SET
+
+
+@dataclass(frozen=True, slots=True)
+class CreateView:
+    """CREATE VIEW. `view` has no OID yet, and `there` is any relation with its name."""
+
+    numbers_wanted: ClassVar[int] = 1
+
+    view: Table
+    replaces: bool
+    #: The view was not declared temporary, but reads a temporary relation.
+    becomes_temporary: bool
+    there: Table | None
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `DuplicateTable`, `WrongObjectType`."""
+        [oid] = numbers
+        name, there = self.view.name, self.there
+        remark = Remark(SUCCESS, f'view "{name}" will be a temporary view')
+        remarks = (remark,) if self.becomes_temporary else ()
+        if there is None:
+            made = replace(self.view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
+            return Decision({oid: made}, remarks)
+        if not self.replaces:
+            raise DuplicateTable(f'relation "{name}" already exists')
+        if there.view is None or there.name != name:
+            raise WrongObjectType(f'"{name}" is not a view')
+        columns, view, version = self.view.columns, self.view.view, there.version + 1
+        made = replace(there, version=version, columns=columns, view=view)
+        return Decision({made.oid: made}, remarks)
+
+
+def readers(tables: Iterable[Table | None], gone: Collection[Table]) -> list[tuple[Table, Table]]:
+    """Return the views that depend on `gone`, transitively, each with the relation it reads."""
+    views = [table for table in tables if table is not None and table.view is not None]
+    known = {table.oid for table in gone}
+    found: list[tuple[Table, Table]] = []
+    left = list(gone)
+    for read in left:  # It grows meanwhile.
+        for view in views:
+            assert view.view is not None
+            if view.oid not in known and any(it.oid == read.oid for it in view.view.tables):
+                known.add(view.oid)
+                found.append((view, read))
+                left.append(view)
+    return found
+
+
+def readers_of_column(tables: Iterable[Table | None], table: Table, column: int) -> list[Table]:
+    """Return the views that read a column, by its number."""
+    return [
+        it
+        for it in tables
+        if it is not None
+        and it.view is not None
+        and any(seen.oid == table.oid and column in seen.used for seen in it.view.tables)
+    ]

@@ -1,0 +1,173 @@
+"""Moves the primary to another member: on request, on schedule, or because of `nofailover`.
+
+Any node can coordinate a switchover. It records the reason, then asks the leaders of groups 1
+and 2 to transfer until the target leads both, so that the primary serves local tables without an
+extra hop. Shard groups stay where they are. If the coordinator dies, every group still has a leader
+and nothing needs cleaning up.
+"""
+
+import contextlib
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+import trio
+
+from phantomdb.base.errors import NoLeader, Refused, UnknownOutcome
+from phantomdb.control.catalog.keys import DECISIONS, ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.cluster.availability.candidates import Choice, choose
+from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.roster import Roster, Seen
+from phantomdb.control.cluster.journal import Journal
+from phantomdb.core import Node, messages
+from phantomdb.core.messages import HandOver
+
+#: The interval between repeated transfer requests.
+ASK_AGAIN_S = 0.02
+#: The time limit of a switchover, in lease promises. One attempt blocks writes for at most one.
+PATIENCE_SUPPORTS = 3
+#: The most transfer requests that can be queued. Dropped ones are sent again.
+_WISHES_MAX = 64
+
+
+class NoSwitchover(Refused):
+    """The request does not match the cluster's state, or no member can take over."""
+
+
+@dataclass(frozen=True, slots=True)
+class Switchover:
+    """A switchover that is currently possible."""
+
+    former: Seen
+    term: int
+    candidate: Seen
+    rejected: Mapping[str, str]
+
+
+class Switcher:
+    """Plans and runs switchovers, and handles other nodes' transfer requests."""
+
+    def __init__(self, node: Node, roster: Roster, configured: Configured) -> None:
+        self._node = node
+        self._roster = roster
+        self._configured = configured
+        self._decisions = Journal(node, DECISIONS)
+        self._send, self._wishes = trio.open_memory_channel[HandOver](_WISHES_MAX)
+
+    def plan(self, *, leader: str, candidate: str) -> Switchover:
+        """Plan a switchover. An empty name matches any. Raises `NoSwitchover` or `NoLeader`."""
+        system = self._node.group(SYSTEM_GROUP)
+        if not system.leader:
+            hint = "An election needs a majority of the nodes. Start the missing ones."
+            raise NoLeader("the cluster has no leader", hint=hint)
+        former = self._roster.member(system.leader)
+        if leader not in ("", former.name):
+            raise NoSwitchover("leader name does not match", hint=f"{former.name} leads.")
+        if candidate == former.name:
+            raise NoSwitchover(f"{candidate} is the leader already")
+        choice = self._choose(former.node, candidate)
+        if choice.chosen is not None:
+            return Switchover(former, system.term, choice.chosen, choice.rejected)
+        if candidate:
+            why = choice.rejected.get(candidate, "it is not a member")
+            raise NoSwitchover(f"{candidate} cannot take over: {why}")
+        hint = " ".join(f"{name}: {why}." for name, why in choice.rejected.items())
+        raise NoSwitchover("no member can take over", hint=hint)
+
+    def _choose(self, former: int, wanted: str) -> Choice:
+        most = self._configured.known.lag_bytes_max
+        return choose(self._roster.members(), former, wanted=wanted, lag_bytes_max=most)
+
+    def transfer_target(self) -> int:
+        """Return the member that should get this node's groups, or 0 if any will do."""
+        is_open = not any(member.shuns_leading for member in self._roster.members())
+        chosen = None if is_open else self._choose(self._node.id, "").chosen
+        return chosen.node if chosen else 0
+
+    async def carry_out(self, plan: Switchover, why: str) -> None:
+        """Return once the target leads groups 1 and 2. If cancelled, it may lead either.
+
+        Raises `NoSwitchover` if another member is elected first, `UnknownOutcome` on a timeout, and
+        any error of `Journal.append`.
+        """
+        node, target = self._node, plan.candidate
+        await self._decisions.append(
+            {
+                "kind": "switchover",
+                "subject": target.name,
+                "what": f"{plan.former.name} is to hand over to {target.name}",
+                "why": why,
+                "term": plan.term,
+                "rejected": plan.rejected,
+            }
+        )
+        with trio.move_on_after(PATIENCE_SUPPORTS * node.stats()["support_ms"] / 1_000):
+            while left := [
+                it for it in node.status() if it.id <= ROWS_GROUP and it.leader != target.node
+            ]:
+                self._check_unrivalled(plan)
+                for group in left:
+                    wish = HandOver(group.id, group.term, target.node)
+                    if group.leader == node.id:
+                        self.heard(wish)
+                    elif group.leader:
+                        node.send_control(group.leader, messages.encode(wish))
+                await trio.sleep(ASK_AGAIN_S)
+            await node.barrier(SYSTEM_GROUP)
+            return
+        hint = "`phantomdb ha list` shows the current primary."
+        raise UnknownOutcome(f"{target.name} has not taken over in time, and still may", hint=hint)
+
+    def _check_unrivalled(self, plan: Switchover) -> None:
+        """Give up if a later term has another primary, or two switchovers could loop."""
+        system = self._node.group(SYSTEM_GROUP)
+        if system.term != plan.term and system.leader not in (0, plan.candidate.node):
+            rival = self._roster.member(system.leader)
+            raise NoSwitchover(f"{rival.name} has become the leader meanwhile")
+
+    def heard(self, wish: HandOver) -> None:
+        """Queue a request to transfer a group's leadership."""
+        with contextlib.suppress(trio.WouldBlock):
+            self._send.send_nowait(wish)
+
+    async def run(self) -> None:
+        """Handle queued transfer requests until cancelled."""
+        async for wish in self._wishes:
+            terms = {group.id: group.term for group in self._node.status()}
+            if terms.get(wish.group) == wish.term and wish.target in self._node.members:
+                await self._node.leave(wish.group, wish.target)
+
+    async def look(self) -> None:
+        """Run a switchover that is due by schedule or by `nofailover`. Raises `PhantomError`."""
+        known, own = self._configured.known, self._roster.own
+        led = [group for group in self._node.led() if group <= ROWS_GROUP]
+        if known.is_paused:
+            return
+        if SYSTEM_GROUP in led and self._is_due(known.scheduled):
+            await self._keep_schedule()
+        elif led and own.shuns_leading and (target := self.transfer_target()):
+            if SYSTEM_GROUP in led:
+                plan = self.plan(leader=own.name, candidate="")
+                await self.carry_out(plan, f"{own.name} is tagged nofailover")
+            else:
+                await self._node.leave(led[0], target)
+
+    def _is_due(self, scheduled: Mapping[str, str]) -> bool:
+        return bool(scheduled) and datetime.fromisoformat(scheduled["at"]) <= self._node.now()
+
+    async def _keep_schedule(self) -> None:
+        """Unschedule the due switchover before running it, so that it runs at most once."""
+        known, version = await self._configured.read()
+        due = known.scheduled
+        if known.is_paused or not self._is_due(due):
+            return
+        taken = replace(known, scheduled={}).write(version)
+        try:
+            plan = self.plan(leader=due["from"], candidate=due.get("to", ""))
+        except NoSwitchover as error:
+            what = f"the switchover of {due['at']} was cancelled"
+            entry = {"kind": "schedule", "subject": due["from"], "what": what, "why": error.message}
+            await self._decisions.append(entry, [taken])
+        else:
+            await self._node.write_rows(SYSTEM_GROUP, [taken])
+            await self.carry_out(plan, f"it was scheduled for {due['at']}")

@@ -1,0 +1,72 @@
+"""Handles the first message of each connection to the peer listener.
+
+Formation messages are answered at any time, so that a member that missed the formation can learn of
+it later. Links, joins and lists of nodes are accepted only once this node has opened its directory.
+"""
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+
+import trio
+
+from phantomdb.control.cluster.joining.admission import Admission
+from phantomdb.control.cluster.links import Links
+from phantomdb.control.cluster.membership import Membership
+from phantomdb.core import Reactor, messages
+from phantomdb.core.events import FirstHeard
+from phantomdb.core.messages import Hello, MalformedMessage, Message
+from phantomdb.core.messages.membership import Join, NodeListUpdate
+
+logger = logging.getLogger("phantomdb.cluster.greetings")
+
+#: Responds to a formation message. Raises `MalformedMessage` for any other.
+Answer = Callable[[Message], Message]
+
+
+@dataclass(frozen=True, slots=True)
+class MemberServices:
+    """The services of an open node that answer other nodes. Joins run in `nursery`."""
+
+    links: Links
+    membership: Membership
+    admission: Admission
+    nursery: trio.Nursery
+
+
+class Greetings:
+    """Answers connections of other nodes, before and after this one is formed."""
+
+    def __init__(self, reactor: Reactor, answer: Answer) -> None:
+        self._reactor = reactor
+        self._answer = answer
+        #: None until the node's core is open.
+        self.services: MemberServices | None = None
+
+    def heard(self, first: FirstHeard) -> None:
+        """Handle the first message of a connection."""
+        try:
+            self._take(first)
+        except MalformedMessage as error:
+            logger.warning("%s: %s", first.whence, error)
+            self._reactor.close(first.connection)
+
+    def _take(self, first: FirstHeard) -> None:
+        message, services = messages.decode(first.message), self.services
+        if not isinstance(message, Hello | Join | NodeListUpdate):
+            self._reply(first, self._answer(message))
+        elif services is None:
+            self._reactor.close(first.connection)  # Not formed yet: the peer dials again.
+        elif isinstance(message, Hello):
+            services.links.greeted(first.connection, message, first.certified)
+        elif isinstance(message, Join):
+            services.nursery.start_soon(self._admit, services.admission, first, message)
+        else:
+            services.membership.on_update(message)
+            self._reply(first, services.membership.message())
+
+    async def _admit(self, admission: Admission, first: FirstHeard, join: Join) -> None:
+        self._reply(first, await admission.answer(join, first.certified))
+
+    def _reply(self, first: FirstHeard, answer: Message) -> None:
+        self._reactor.say_last(first.connection, messages.encode(answer))

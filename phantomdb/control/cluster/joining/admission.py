@@ -1,0 +1,160 @@
+"""A member's side of a join: decides on the request, and commits the new list of nodes.
+
+Any member can admit a node. `decide` is a pure function of the latest list, and its result is
+written by compare and set, so concurrent joins through different members are safe.
+"""
+
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+
+import trio
+
+from phantomdb.base.errors import Conflict, LimitExceeded, NoLeader, PhantomError, Refused
+from phantomdb.control.cluster.availability.roster import AWAY, Roster
+from phantomdb.control.cluster.membership import Membership, NotUpgraded
+from phantomdb.control.cluster.nodes import NodeEntry, NodeList, NodeState
+from phantomdb.core import Node, messages
+from phantomdb.core.messages import Refusal
+from phantomdb.core.messages.membership import Join, Welcome
+
+logger = logging.getLogger("phantomdb.cluster.joining.admission")
+
+#: How long a member works on a request. The joiner repeats one that was not finished.
+ADMIT_S = 3.0
+#: How long a node must have been unreachable before it is replaced. A member that has just started
+#: reaches no one yet.
+REPLACE_AFTER_S = 2.0
+
+
+class JoinRefused(Exception):
+    """The request is not granted. Only after the code NOT_READY is it worth repeating."""
+
+    def __init__(self, code: str, detail: str) -> None:
+        super().__init__(detail)
+        self.refusal = Refusal(code, detail)
+
+
+def check_joiner(join: Join, certified: str | None, features: int) -> None:
+    """Raise `JoinRefused` unless the joiner proves its name and has the cluster's `features`."""
+    if certified not in (None, join.name):
+        raise JoinRefused("WRONG_NAME", f"the certificate is for {certified}, not for {join.name}")
+    if max(join.protocol_min, messages.PROTOCOL_MIN) > min(
+        join.protocol_max, messages.PROTOCOL_MAX
+    ):
+        spoken = f"{messages.PROTOCOL_MIN} to {messages.PROTOCOL_MAX}"
+        raise JoinRefused("WRONG_VERSION", f"the cluster speaks protocol {spoken}")
+    if missing := features & ~join.features:
+        why = f"{join.name} lacks features that the cluster uses ({missing:#x})"
+        raise JoinRefused("WRONG_VERSION", why)
+
+
+def decide(nodes: NodeList, join: Join) -> NodeList:
+    """Return the list with the joiner in it; `nodes` itself for a repeated request.
+
+    A node that the joiner replaces is removed, whether or not it is reachable. Raises
+    `JoinRefused`.
+    """
+    twin = next((it for it in nodes.live.values() if it.uuid == join.uuid), None)
+    if twin and twin.name != join.name:
+        raise JoinRefused("COPIED", f"its data directory is a copy of that of {twin.name}")
+    # A node that has served may have voted, so with an empty directory it is a new node.
+    if twin and twin.state == NodeState.JOINING:
+        return nodes
+    former = nodes.named(join.name)
+    if former and not join.replaces:
+        raise JoinRefused("NAME_TAKEN", f"the cluster already has a node named {join.name}")
+    if join.replaces and all(it.name != join.name for it in nodes.entries):
+        names = ", ".join(it.name for it in nodes.live.values())
+        raise JoinRefused("NO_SUCH_NAME", f"there is no {join.name} to replace, only {names}")
+    if former:
+        nodes = nodes.with_state(former.id, NodeState.REMOVED)
+    entry = NodeEntry(
+        0, join.uuid, join.name, join.address, NodeState.JOINING, join.labels, join.features
+    )
+    try:
+        return nodes.with_joiner(entry)
+    except LimitExceeded as error:
+        raise JoinRefused("FULL", error.message) from error
+
+
+class Admission:
+    """Answers `Join` requests."""
+
+    def __init__(
+        self, node: Node, membership: Membership, roster: Roster, lans: Sequence[str]
+    ) -> None:
+        """`lans` are the cluster names that this node announces in beacons."""
+        self._node = node
+        self._membership = membership
+        self._roster = roster
+        self._lans = lans
+        self._turn = trio.Lock()
+
+    async def answer(self, join: Join, certified: str | None) -> Welcome | Refusal:
+        """Admit a node or refuse it. `certified` is the name in its certificate, if TLS is used."""
+        if join.lan and join.lan not in self._lans:
+            return Refusal("NOT_READY", "does not belong to the cluster that its beacon names")
+        try:
+            check_joiner(join, certified, self._membership.common_features())
+            with trio.move_on_after(ADMIT_S):
+                async with self._turn:
+                    while True:
+                        with suppress(Conflict):
+                            return await self._admit(join)
+        except JoinRefused as error:
+            if error.refusal.code != "NOT_READY":
+                logger.warning("%s at %s may not join: %s", join.name, join.address, error)
+            return error.refusal
+        except PhantomError as error:
+            return Refusal("NOT_READY", f"cannot add a node yet: {error.message}")
+        return Refusal("NOT_READY", "cannot add a node yet: it reaches no majority of its cluster")
+
+    async def _admit(self, join: Join) -> Welcome:
+        seen = await self._membership.read()
+        nodes = decide(seen, join)
+        if nodes is not seen:
+            await self._check_displaced(seen, join)
+            nodes = await self._commit(nodes)
+        node = self._node
+        return Welcome(
+            node.cluster.to_bytes(8, "big"),
+            next(it.id for it in nodes.live.values() if it.uuid == join.uuid),
+            [list(founder) for founder in node.formation],
+            node.charter,
+            nodes.encode(),
+        )
+
+    async def _check_displaced(self, seen: NodeList, join: Join) -> None:
+        """Raise `JoinRefused` if the joiner takes the name or the address of a node in use."""
+        former = seen.named(join.name)
+        for entry in seen.live.values():
+            if entry is former or self._roster.member(entry.id).state in AWAY:
+                continue
+            if str(self._membership.peer_address(entry.id)) == join.address:
+                raise JoinRefused("ADDRESS_TAKEN", f"{entry.name} has the address {join.address}")
+        if former is None:
+            return
+        if self._roster.member(former.id).state not in AWAY:
+            raise JoinRefused("RUNNING", f"{former.name} is running, so it cannot be replaced")
+        others = [it for it in self._roster.members() if it.report and it.state not in AWAY]
+        is_heard = any(it.report and former.id in it.report.linked for it in others)
+        if is_heard or self._roster.away_s(former.id) < REPLACE_AFTER_S:
+            raise JoinRefused("NOT_READY", f"has to make sure that the former {join.name} is gone")
+        try:
+            await self._membership.check_removal(former.id)
+        except (Conflict, NoLeader):
+            raise
+        except Refused as error:
+            raise JoinRefused("NEEDED", f"{error.message}. {error.hint}".strip()) from error
+
+    async def _commit(self, nodes: NodeList) -> NodeList:
+        try:
+            return await self._membership.update(nodes)
+        except NotUpgraded as error:
+            # A founder that was never linked has announced nothing, not an older release.
+            live = nodes.live.values()
+            if silent := [it.name for it in live if not self._membership.features_of(it)]:
+                why = f"has never been linked to {', '.join(silent)}"
+                raise JoinRefused("NOT_READY", why) from error
+            raise JoinRefused("NOT_UPGRADED", error.message) from error

@@ -1,0 +1,181 @@
+"""Opens a node's data directory, first making it part of a cluster if it is new.
+
+A new directory forms a cluster if the `--join` list names the node itself, or if there is no
+`--join`. Otherwise, or if that list's cluster already exists, it joins. A restored directory
+always forms a cluster of one. The result is durable before any other node relies on it. Formation
+messages from other nodes are answered throughout, and after every restart.
+"""
+
+import logging
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+import trio
+
+from phantomdb.base.errors import IdentityTaken, NotFormed, Refused
+from phantomdb.base.settings import NodeSettings
+from phantomdb.base.world import Address, Random
+from phantomdb.control.cluster.formation import (
+    Ask,
+    Formation,
+    NotAMember,
+    Self,
+    answer_as_member,
+    check_list,
+    cluster_of,
+)
+from phantomdb.control.cluster.joining.discovery import Discovery
+from phantomdb.control.cluster.joining.joiner import Joiner, has_cluster, probe_all
+from phantomdb.control.cluster.membership import stored_list
+from phantomdb.control.cluster.nodes import NodeList, NodeState
+from phantomdb.core import FEATURES, Node, claim, messages
+from phantomdb.core.changes.restorer import RESTORED
+from phantomdb.core.messages import Form, MalformedMessage, Message, Probe, Refusal
+from phantomdb.core.messages.membership import Join
+
+logger = logging.getLogger("phantomdb.cluster.joining.directory")
+
+
+class Joining:
+    """Joins one node to its cluster."""
+
+    def __init__(
+        self,
+        settings: NodeSettings,
+        random: Random,
+        open_core: Callable[[], Node],
+        ask: Ask,
+        discovery: Discovery,
+    ) -> None:
+        """`open_core` opens the directory; raises `NotFormed` while it belongs to no cluster."""
+        self._settings = settings
+        self._random = random
+        self._open_core = open_core
+        self._ask = ask
+        self._discovery = discovery
+        #: How a new directory is getting a cluster.
+        self._search: Formation | Joiner | None = None
+        #: The `Form` message that founded the cluster, once the directory is open.
+        self._bootstrap_record = b""
+
+    @property
+    def missing(self) -> dict[str, str]:
+        """Addresses that keep this node from having a cluster, and why."""
+        return self._search.missing if self._search else {}
+
+    async def join(self, own: Self) -> Node:
+        """Return the opened node. `own` has no UUID yet. Raises `Refused` or `UsageError`."""
+        try:
+            node = self._open_core()
+        except NotFormed:
+            uuid = claim(self._settings.directory, self._random.randbytes(16))
+            if uuid.startswith(RESTORED):
+                await self._form(replace(own, uuid=uuid), (own.peer,))
+                return await self.join(own)
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._discovery.listen)
+                await self._find_cluster(replace(own, uuid=uuid))
+                nursery.cancel_scope.cancel()
+            node = self._open_core()
+        else:
+            await self._check_cluster(node, own)
+        self._search = None
+        self._bootstrap_record = node.charter
+        return node
+
+    def answer(self, message: Message) -> Message:
+        """Respond to a formation message. Raises `MalformedMessage` for any other."""
+        if isinstance(self._search, Formation):
+            return self._search.answer(message)
+        form = messages.decode(self._bootstrap_record) if self._bootstrap_record else None
+        if isinstance(form, Form):
+            return answer_as_member(form, message)
+        if isinstance(message, Probe) and self._search is not None:
+            return Refusal("NOT_READY", "waits to join a cluster, and does not form one")
+        # Until the directory is open there is no record, and the sender retries.
+        raise MalformedMessage(f"{type(message).__name__} before this node is open")
+
+    async def _find_cluster(self, own: Self) -> None:
+        if await self._may_form(own):
+            with suppress(NotAMember):
+                await self._form(own, self._settings.join or (own.peer,))
+                return
+        await self._join(own)
+
+    async def _may_form(self, own: Self) -> bool:
+        settings = self._settings
+        if not settings.join:
+            return not settings.discovery
+        if settings.replaces or own.peer not in settings.join:
+            return False
+        # A first node that has lost its disk must not found a rival of the cluster that it began.
+        return len(settings.join) > 1 or not await has_cluster(self._discovery, self._ask, own.peer)
+
+    async def _form(self, own: Self, addresses: Sequence[Address]) -> None:
+        def accept(form: Form) -> None:
+            nodes = NodeList.founding(form)
+            number = next(it.id for it in nodes.entries if it.uuid == own.uuid)
+            voters = [it for it in nodes.entries if it.state == NodeState.UP]
+            Node.form(
+                self._settings.directory,
+                cluster_of(form),
+                number,
+                [(it.id, it.name, it.address) for it in voters],
+                charter=messages.encode(form),
+                peers=nodes.for_core() if len(voters) < len(nodes.entries) else None,
+            )
+            logger.info("formed cluster %016x as node %d", cluster_of(form), number)
+
+        members = check_list(addresses)
+        self._search = Formation(own, members, self._random, accept, self._ask)
+        await self._search.run()
+
+    async def _join(self, own: Self) -> None:
+        settings = self._settings
+        request = Join(
+            own.uuid,
+            own.name,
+            str(own.peer),
+            dict(settings.labels or ()),
+            FEATURES,
+            messages.PROTOCOL_MIN,
+            messages.PROTOCOL_MAX,
+            settings.replaces,
+        )
+        if len(settings.join) > 1 and own.peer not in settings.join:
+            logger.info("--join does not name this node, %s, so it forms no cluster", own.peer)
+        self._search = Joiner(request, self._discovery, self._ask)
+        welcome, nodes = await self._search.run()
+        cluster = int.from_bytes(welcome.cluster, "big")
+        Node.form(
+            settings.directory,
+            cluster,
+            welcome.node,
+            welcome.founders,
+            charter=welcome.charter,
+            peers=nodes.for_core(),
+        )
+        logger.info("joined cluster %016x as node %d", cluster, welcome.node)
+
+    async def _check_cluster(self, node: Node, own: Self) -> None:
+        """Refuse a directory that has a cluster already, if `--join` clearly leads elsewhere."""
+        peers = {it.address for it in stored_list(node).live.values() if it.id != node.id}
+        addresses = [it for it in (await self._discovery.find()).addresses if it != own.peer]
+        if any(str(address) in peers for address in addresses):
+            return
+        answers = await probe_all(self._ask, addresses)
+        clusters = {cluster: at for at, cluster in answers.items() if isinstance(cluster, int)}
+        hint = "To add this machine there, start it with an empty data directory."
+        if node.cluster in clusters and not peers:
+            where = clusters[node.cluster]
+            raise IdentityTaken(
+                f"{self._settings.directory} is a copy of the node that runs at {where}", hint=hint
+            )
+        if clusters and node.cluster not in clusters:
+            cluster, where = next(iter(clusters.items()))
+            raise Refused(
+                f"{self._settings.directory} belongs to cluster {node.cluster:016x}, "
+                f"but {where} belongs to cluster {cluster:016x}",
+                hint=hint,
+            )

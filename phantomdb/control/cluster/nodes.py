@@ -1,0 +1,160 @@
+"""The list of nodes: a value with a version, and the rules for changing it.
+
+An id is never reused, so a node that is not listed and has an id below `next_id` was removed. This
+module does no I/O; `membership.py` stores and spreads the list.
+"""
+
+import enum
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from itertools import count
+from typing import Self
+
+import cbor2
+
+from phantomdb.base.errors import LimitExceeded
+from phantomdb.base.settings import NODES_MAX
+from phantomdb.base.world import Address
+from phantomdb.core.messages import MEMBERS, Form, MalformedMessage
+
+#: A replica's id has 16 bits for its node.
+ID_MAX = (1 << 16) - 1
+#: A pid holds the node's id modulo this, and must not be 0 there.
+_PID_NODES = 1_024
+#: How many removed nodes stay listed, so that their names can be shown.
+_REMOVED_KEPT = 32
+#: The features of every release that knows the list.
+_FEATURES_MIN = 2 * MEMBERS - 1
+#: The first voters of a new cluster that has at least this many nodes. A smaller one has one.
+_FOUNDERS = 3
+
+
+class NodeState(enum.StrEnum):
+    """A node's place in the cluster, whether or not it is running."""
+
+    #: Listed, but groups 1 and 2 have not caught up on it yet.
+    JOINING = "joining"
+    UP = "up"
+    #: Its shards and votes are moving to other nodes.
+    DRAINING = "draining"
+    REMOVED = "removed"
+
+
+@dataclass(frozen=True, slots=True)
+class NodeEntry:
+    """A node. `uuid` names its data directory, and `address` is its peer address."""
+
+    id: int
+    uuid: bytes
+    name: str
+    address: str
+    state: NodeState = NodeState.UP
+    labels: Mapping[str, str] = field(default_factory=dict)
+    #: Feature bits that it is known to have.
+    features: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class NodeList:
+    """One version of the list, ordered by id. Version 0 is that of the formation."""
+
+    version: int
+    entries: tuple[NodeEntry, ...]
+    next_id: int
+
+    @classmethod
+    def founding(cls, form: Form) -> Self:
+        """Return the first list of a cluster. Nodes that are not founders join like any other."""
+        listed = form.listed()
+        founders = _FOUNDERS if len(listed) >= _FOUNDERS else 1
+        # Older releases form only clusters in which every node is a founder.
+        features = _FEATURES_MIN if len(listed) > founders else 0
+        entries = []
+        for it in listed:
+            state = NodeState.UP if it.node <= founders else NodeState.JOINING
+            entries.append(NodeEntry(it.node, it.uuid, it.name, it.peer, state, {}, features))
+        return cls(0, tuple(entries), len(listed) + 1)
+
+    @property
+    def live(self) -> dict[int, NodeEntry]:
+        """The nodes that have not been removed, by id."""
+        return {it.id: it for it in self.entries if it.state != NodeState.REMOVED}
+
+    def named(self, name: str) -> NodeEntry | None:
+        """Return the live node with that name."""
+        return next((it for it in self.live.values() if it.name == name), None)
+
+    def name_of(self, node: int) -> str:
+        """Return the name of any node, even a removed one."""
+        return next((it.name for it in self.entries if it.id == node), f"node {node}")
+
+    def is_removed(self, node: int) -> bool:
+        """Whether a node was a member once and is none now."""
+        return 0 < node < self.next_id and node not in self.live
+
+    def with_entry(self, entry: NodeEntry) -> Self:
+        """Return the list with one node's entry replaced."""
+        entries = [entry if it.id == entry.id else it for it in self.entries]
+        removed = [it.id for it in entries if it.state == NodeState.REMOVED and it is not entry]
+        forgotten = removed[: max(0, len(removed) + 1 - _REMOVED_KEPT)]
+        return replace(self, entries=tuple(it for it in entries if it.id not in forgotten))
+
+    def with_state(self, node: int, state: NodeState) -> Self:
+        """Return the list with a live node in another state."""
+        return self.with_entry(replace(self.live[node], state=state))
+
+    def with_joiner(self, entry: NodeEntry) -> Self:
+        """Return the list with `entry` appended under a new id. Raises `LimitExceeded`."""
+        if len(self.live) >= NODES_MAX:
+            raise LimitExceeded(f"a cluster has at most {NODES_MAX} nodes")
+        # Transaction numbers hold the id modulo 32, which makes pids distinct too.
+        taken = {node % NODES_MAX for node in self.live}
+        node = next(n for n in count(self.next_id) if n % NODES_MAX not in taken and n % _PID_NODES)
+        if node > ID_MAX:
+            raise LimitExceeded(f"the cluster has used all of its {ID_MAX} node ids")
+        return replace(self, entries=(*self.entries, replace(entry, id=node)), next_id=node + 1)
+
+    def encode(self) -> bytes:
+        """Return the list as it is stored and sent."""
+        entries = [
+            [it.id, it.uuid, it.name, it.address, str(it.state), dict(it.labels), it.features]
+            for it in self.entries
+        ]
+        return cbor2.dumps([self.version, self.next_id, entries])
+
+    @classmethod
+    def decode(cls, encoded: bytes) -> Self:
+        """Read a list, ignoring fields that a newer release appended. Raises `MalformedMessage`."""
+        try:
+            version, next_id, rows, *_ = cbor2.loads(encoded)
+            entries = tuple(_entry(*row) for row in rows)
+            ids = [0, *(it.id for it in entries), _number(next_id, ID_MAX + 1)]
+            made = cls(_number(version, (1 << 64) - 1), entries, next_id)
+        except (cbor2.CBORDecodeError, TypeError, ValueError, RecursionError) as error:
+            raise MalformedMessage(f"invalid list of nodes: {error}") from error
+        if ids != sorted(set(ids)) or not 0 < len(made.live) <= NODES_MAX:
+            raise MalformedMessage("invalid list of nodes: its ids are out of order or too many")
+        return made
+
+    def for_core(self) -> bytes:
+        """Return the list as `Node.set_peers` takes it."""
+        peers = [[it.id, it.name, it.features] for it in self.live.values()]
+        return cbor2.dumps([self.version, peers, self.encode()])
+
+
+def _entry(*fields: object) -> NodeEntry:
+    match fields:
+        case [node, bytes(uuid), str(name), str(address), str(state), dict(labels), features, *_]:
+            Address.parse(address)
+            texts = {str(key): str(value) for key, value in labels.items()}
+            bits = _number(features, (1 << 64) - 1)
+            return NodeEntry(
+                _number(node, ID_MAX), uuid, name, address, NodeState(state), texts, bits
+            )
+    raise TypeError("an entry is [id, uuid, name, address, state, labels, features]")
+
+
+def _number(value: object, most: int) -> int:
+    if type(value) is not int or not 0 <= value <= most:
+        raise ValueError(f"a number is not between 0 and {most}")
+    return value

@@ -1,0 +1,193 @@
+"""Periodic reports between nodes: each node's disk, and each leader's groups.
+
+Only a leader knows its replicas' progress, and only a node knows its disk. Every leader reports to
+every node, so a node learns of groups that it does not hold, and that it has joined or left one.
+Reports repeat, so a lost one is harmless. One from an older term is ignored.
+
+An idle cluster repeats the same bytes, so a report is built and parsed only when it has changed.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+import cbor2
+import trio
+
+from phantomdb.control.cluster.disks import Disks
+from phantomdb.control.consensus.members import Actual
+from phantomdb.core import GroupStatus, Node, messages
+from phantomdb.core.messages import GroupReport, LedGroup
+from phantomdb.core.status import Members
+
+#: The interval between reports.
+REPORT_S = 0.5
+#: The delay of an early report, which gathers the changes of many groups.
+GATHER_S = 0.01
+#: A node that has not reported a group for this long no longer counts as its leader.
+STALE_S = 5.0
+
+
+def actual_of(group: GroupStatus) -> Actual:
+    """Return the state of a group that this node leads."""
+    ready = {it.node for it in group.members if it.is_caught_up and it.is_heard} | {group.leader}
+    voters, learners = frozenset(group.committed.voters), frozenset(group.committed.learners)
+    return Actual(group.leader, voters, learners, frozenset(ready))
+
+
+@dataclass(frozen=True, slots=True)
+class Reported:
+    """A group as its leader last reported it."""
+
+    leader: int
+    led: LedGroup
+    #: The committed members; `None` from older releases, which send none of the following.
+    members: Members | None = None
+    #: The members that have caught up.
+    ready: frozenset[int] = frozenset()
+    #: Bytes of all entries that the leader has applied.
+    position: int | None = None
+    #: Bytes of snapshots that it has sent so far.
+    sent_bytes: int = 0
+
+    @property
+    def actual(self) -> Actual | None:
+        """The group's state, as placement sees it."""
+        if self.members is None:
+            return None
+        voters, learners = frozenset(self.members.voters), frozenset(self.members.learners)
+        return Actual(self.leader, voters, learners, self.ready)
+
+
+class Reports:
+    """Sends this node's reports, and stores the group reports of all nodes."""
+
+    def __init__(self, node: Node, disks: Disks) -> None:
+        self._node = node
+        self._disks = disks
+        #: The newest report of each group, whoever led it.
+        self.groups: dict[int, Reported] = {}
+        #: Called when a group's leader, members or caught-up members have changed.
+        self.on_change: Callable[[], None] = lambda: None
+        #: The number of such changes.
+        self.version = 0
+        #: Each node's last report, parsed as well, and when it came.
+        self._last: dict[int, tuple[GroupReport, list[Reported], float]] = {}
+        #: The led groups of this node's last report, and that report.
+        self._own: tuple[list[GroupStatus], GroupReport, bytes] = ([], GroupReport([]), b"")
+        self._is_due = trio.Event()
+
+    def send_soon(self) -> None:
+        """Report without waiting for the interval."""
+        self._is_due.set()
+
+    async def run(self, connected: Callable[[], frozenset[int]]) -> None:
+        """Report to all `connected` peers until cancelled."""
+        while True:
+            with trio.move_on_after(REPORT_S):
+                await self._is_due.wait()
+            if self._is_due.is_set():
+                await trio.sleep(GATHER_S)
+                self._is_due = trio.Event()
+                await self._node.look()
+            told = [messages.encode(self._disks.report()), self._report_groups()]
+            for peer in connected():
+                for message in filter(None, told):
+                    self._node.send_control(peer, message)
+
+    def _report_groups(self) -> bytes:
+        """Return the report of the led groups; empty if there are none, and were none before."""
+        led = [group for group in self._node.status() if group.leader == self._node.id]
+        before, report, encoded = self._own
+        if led != before:
+            report = _report_of(led)
+            encoded = messages.encode(report)
+        self._own = led, report, encoded if led else b""
+        self.heard(self._node.id, report)
+        return encoded
+
+    def heard(self, peer: int, report: GroupReport) -> Sequence[Reported]:
+        """Store and return a leader's groups. Raises `ValueError` or `TypeError` if invalid."""
+        last = self._last.get(peer)
+        is_repeat = last is not None and last[0] == report
+        groups = last[1] if last is not None and is_repeat else _parse(peer, report)
+        self._last[peer] = report, groups, trio.current_time()
+        if not is_repeat and sum(map(self._store, groups)):
+            self.version += 1
+            self.on_change()
+        return groups
+
+    def _store(self, new: Reported) -> bool:
+        """Keep a group's report unless it is outdated. Returns whether it is news."""
+        old = self.groups.get(new.led.group)
+        if old and new.led.term < old.led.term:
+            return False
+        # A new leader may not know yet that the last change was committed.
+        if old and old.members and (new.members is None or new.members.index < old.members.index):
+            new = replace(new, members=old.members)
+        self.groups[new.led.group] = new
+        return not old or (old.leader, old.members, old.ready) != (
+            new.leader,
+            new.members,
+            new.ready,
+        )
+
+    def leaders(self, connected: frozenset[int]) -> dict[int, int]:
+        """Return the leader of each group that has a known one. A local voter knows best."""
+        now, node = trio.current_time(), self._node
+        found = {
+            it.led.group: peer
+            for peer, (_, groups, heard_at) in self._last.items()
+            if peer in connected and now - heard_at < STALE_S
+            for it in groups
+            if self.groups[it.led.group].leader == peer
+        }
+        for group in node.status():
+            told = self.groups.get(group.id)
+            if group.leader and (told is None or group.term >= told.led.term):
+                found[group.id] = group.leader
+            elif told is None or group.term >= told.led.term:
+                found.pop(group.id, None)
+        return found
+
+    def replicas(self, number: int) -> tuple[int, int, Mapping[int, int]]:
+        """Return a group's term, its commit index, and each node's applied index.
+
+        On a follower they come from the leader's report, or else cover only the local replica.
+        """
+        group, told = self._node.find_group(number), self.groups.get(number)
+        if group and group.members:
+            return group.term, group.commit, {it.node: it.applied for it in group.members}
+        if told and (group is None or told.led.term >= group.term):
+            return told.led.term, told.led.commit, told.led.applied
+        return (group.term, group.commit, {self._node.id: group.applied}) if group else (0, 0, {})
+
+
+def _report_of(led: Sequence[GroupStatus]) -> GroupReport:
+    groups = [LedGroup(g.id, g.term, g.commit, {m.node: m.applied for m in g.members}) for g in led]
+    details = [
+        [
+            group.committed.to_wire(),
+            sorted(actual_of(group).ready),
+            group.position,
+            sum(member.sent_bytes for member in group.members),
+        ]
+        for group in led
+    ]
+    return replace(GroupReport.of(groups), details=cbor2.dumps(details))
+
+
+def _parse(leader: int, report: GroupReport) -> list[Reported]:
+    led = report.led()
+    if not report.details:
+        return [Reported(leader, group) for group in led]
+    try:
+        details = cbor2.loads(report.details)
+    except (cbor2.CBORDecodeError, RecursionError) as error:
+        raise ValueError("the details of a group report are not CBOR") from error
+    parsed = []
+    for group, (members, ready, position, sent_bytes, *_) in zip(led, details, strict=True):
+        if not all(type(it) is int and 0 <= it < 1 << 63 for it in (position, sent_bytes, *ready)):
+            raise ValueError("a group report has a number out of range")
+        listed = Members.from_wire(members)
+        parsed.append(Reported(leader, group, listed, frozenset(ready), position, sent_bytes))
+    return parsed

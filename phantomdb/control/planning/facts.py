@@ -1,0 +1,76 @@
+"""What the core tells the planner about a statement's tables and functions."""
+
+from dataclasses import dataclass
+
+from phantomdb.control.planning.bound.tree import Derived, Expr, Query, Rows, Tag
+
+_INTEGERS, _FLOATS, _TEXTS = (20, 21, 23), (700, 701), (25, 1043)
+_KEY_CLASSES = {type_: types[0] for types in (_INTEGERS, _FLOATS, _TEXTS) for type_ in types}
+
+
+def key_class(type_: int) -> int:
+    """Return one number for all types whose equal values have equal keys, and so equal hashes."""
+    return _KEY_CLASSES.get(type_, type_)
+
+
+def bare(expr: Expr) -> Expr:
+    """Return an expression without the casts that leave its key unchanged."""
+    while expr.tag == Tag.RELABEL and key_class(expr.type) == key_class(expr.operands[0].type):
+        expr = expr.operands[0]
+    return expr
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """A table of the statement."""
+
+    name: str
+    #: An estimate.
+    rows: int
+    #: The first set and the number of its shards; None for a local or reference table.
+    shards: tuple[int, int] | None
+    #: The column that it can be split by: the distribution column, or else the first column of the
+    #: primary key. 0 if there is none.
+    key: int
+    key_name: str
+    key_type: int
+    #: The first columns of its primary key and indexes.
+    indexed: frozenset[int] = frozenset()
+    #: The first columns of the indexes whose entries lie in other shards than their rows.
+    globally_indexed: frozenset[int] = frozenset()
+
+    @property
+    def colocation(self) -> tuple[tuple[int, int] | None, int]:
+        """Tables with the same colocation put equal keys into the same shard or key range."""
+        return self.shards, key_class(self.key_type)
+
+
+@dataclass(frozen=True, slots=True)
+class Facts:
+    """The tables by relation number, and the OIDs of the statement's functions by kind."""
+
+    tables: tuple[Table, ...]
+    equalities: frozenset[int] = frozenset()
+    #: The functions of <, <=, > and >=.
+    comparisons: frozenset[int] = frozenset()
+    volatile: frozenset[int] = frozenset()
+    #: Aggregates whose value shows the order of their rows, such as `array_agg`.
+    listing: frozenset[int] = frozenset()
+
+    def is_volatile(self, expr: Expr) -> bool:
+        """Whether an expression is itself a call of a volatile function."""
+        return expr.tag == Tag.CALL and expr.head[0] in self.volatile
+
+    def has_volatile_call(self, query: Query) -> bool:
+        """Whether a query or any query inside it calls a volatile function."""
+        if not self.volatile:
+            return False
+        for inner in query.walk():
+            calls = (
+                it for it in inner.nodes() if isinstance(it, Derived) and it.rows == Rows.CALLS
+            )
+            if any(function in self.volatile for it in calls for function, _ in it.head[0]):
+                return True
+            if any(self.is_volatile(expr) for root in inner.exprs() for expr in root.walk()):
+                return True
+        return False

@@ -1,0 +1,45 @@
+"""The planner as the core calls it: a statement's facts in, a distributed plan out, both as CBOR.
+
+`rust_core/node/src/span/fragments/plan.rs` has the formats.
+"""
+
+import cbor2
+
+from phantomdb.control.planning import planner
+from phantomdb.control.planning.bound import codec
+from phantomdb.control.planning.facts import Facts, Table
+from phantomdb.control.planning.planner import Plan
+
+
+def distribute(encoded: bytes) -> bytes:
+    """Return the distributed plan of a statement."""
+    query, raw_tables, *functions = cbor2.loads(encoded)
+    tables = tuple(
+        Table(name, rows, shards and tuple(shards), key, key_name, type_, *map(frozenset, indexed))
+        for name, rows, shards, key, key_name, type_, *indexed in raw_tables
+    )
+    facts = Facts(tables, *map(frozenset, functions))
+    try:
+        return _encode(planner.plan(codec.decode(query), facts))
+    except (codec.TooDeep, RecursionError):
+        return spanning("the statement is nested too deeply to plan")
+
+
+def spanning(reason: str) -> bytes:
+    """Return the plan that leaves a whole statement to the gateway."""
+    return _encode(Plan(None, reason))
+
+
+def _encode(plan: Plan) -> bytes:
+    pins = [
+        [relation, [[codec.encode_expr(it.expr), it.is_array] for it in values]]
+        for relation, values in plan.pins
+    ]
+    fragments = [
+        [
+            *(codec.encode(it.query), it.relation, it.driver, it.split),
+            *(it.tasks_max, it.workers_max, it.strategy, it.reason),
+        ]
+        for it in plan.fragments
+    ]
+    return cbor2.dumps([plan.gateway and codec.encode(plan.gateway), plan.reason, pins, fragments])

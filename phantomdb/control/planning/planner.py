@@ -1,0 +1,268 @@
+"""Turns a bound SELECT into fragments and the query that the gateway runs over their rows.
+
+A statement that stays in one shard goes there whole. Otherwise the outermost query that can be
+split is cut, and the same is tried for the queries that remain. Whatever is not cut *spans*: the
+gateway reads it from all shards, which is always right.
+"""
+
+from dataclasses import dataclass, replace
+
+from phantomdb.control.planning import cuts, pruning, strategies
+from phantomdb.control.planning.bound.tree import (
+    Common,
+    Derived,
+    Expr,
+    Item,
+    Join,
+    JoinKind,
+    Query,
+    Rows,
+    Scan,
+    Target,
+    all_of,
+    conjuncts,
+)
+from phantomdb.control.planning.facts import Facts
+from phantomdb.control.planning.pruning import Values
+from phantomdb.control.planning.sources import sources_of
+from phantomdb.control.planning.splits import Split, Splitter
+from phantomdb.control.planning.strategies import Choice, Size, is_closed
+
+#: A statement with more scans spans: planning time grows faster than their number.
+SCANS_MAX = 64
+#: A statement has at most so many fragments, since all of them start at once.
+FRAGMENTS_MAX = 16
+#: Gathered relations are numbered from here downwards, away from the binder's numbers.
+_LAST_NUMBER = 0xFFFE
+#: A table with an index is probed, not gathered, by a relation that is so many times smaller.
+_PROBE_RATIO = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Fragment:
+    """A query that runs as tasks."""
+
+    query: Query
+    #: The relation under which the gateway reads its rows.
+    relation: int
+    #: The table whose shards decide where it runs.
+    driver: int
+    #: The tables of which a task reads only its share. Without any, there is one task.
+    split: tuple[int, ...]
+    tasks_max: int
+    workers_max: int
+    strategy: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """A distributed plan."""
+
+    #: The gateway's query; None is the statement itself.
+    gateway: Query | None
+    #: Why the gateway reads distributed tables itself, if it does.
+    reason: str
+    pins: tuple[tuple[int, Values], ...] = ()
+    fragments: tuple[Fragment, ...] = ()
+
+
+def plan(query: Query, facts: Facts) -> Plan:
+    """Return the distributed plan of a statement."""
+    if len(query.tables()) > SCANS_MAX:
+        return Plan(None, f"the statement has more than {SCANS_MAX} scans")
+    return _Planner(query, facts).plan()
+
+
+class _Planner:
+    """Collects the fragments of one statement."""
+
+    def __init__(self, query: Query, facts: Facts) -> None:
+        self._query = query
+        self._facts = facts
+        self._scans = pruning.analyze(query, facts)
+        self._splitter = Splitter(facts, self._scans)
+        self._fragments: list[Fragment] = []
+        #: Queries of WITH that keep gathered rows for readers that run more than once.
+        self._kept: list[Common] = []
+        self._reasons: list[str] = []
+
+    def plan(self) -> Plan:
+        gateway = self._route() or self._visit(self._query, runs_once=True)
+        gateway = replace(gateway, commons=(*self._kept, *gateway.commons))
+        return Plan(
+            gateway if self._fragments else None,
+            next(iter(self._reasons), "no part of the query can be divided"),
+            tuple(sorted(self._scans.pins.items(), key=lambda pin: pin[0])),
+            tuple(self._fragments),
+        )
+
+    @property
+    def _next_relation(self) -> int:
+        return _LAST_NUMBER - len(self._fragments)
+
+    def _route(self) -> Query | None:
+        """Make the whole statement one fragment if all its distributed rows lie in one shard."""
+        query, tables = self._query, self._facts.tables
+        distributed = sorted(it for it in query.tables() if tables[it].shards)
+        places = {(tables[it].colocation, self._scans.pins.get(it, ())) for it in distributed}
+        if len(places) != 1 or not cuts.columns_of(query, 0) or not is_closed(query, self._facts):
+            return None
+        ((_, values),) = places
+        if len(values) != 1 or values[0].is_array:
+            return None
+        driver, relation = distributed[0], self._next_relation
+        reason = f"{tables[driver].name}.{tables[driver].key_name} has one value"
+        fragment = Fragment(query, relation, driver, (), 1, 1, "single shard", reason)
+        rows = self._add(fragment, runs_once=True)
+        return replace(cuts.forward(query, relation).rest, items=(rows,))
+
+    def _add(self, fragment: Fragment, *, runs_once: bool) -> Derived:
+        """Add a fragment, and return the item of FROM that reads its rows."""
+        columns = cuts.columns_of(fragment.query, fragment.relation)
+        types = tuple(column.type for column in columns)
+        rows = Derived(fragment.relation, types, Rows.GATHERED, (len(self._fragments),))
+        self._fragments.append(fragment)
+        if runs_once:
+            return rows
+        numbers = [it.number for query in self._query.walk() for it in query.commons]
+        number = max(numbers, default=-1) + 1 + len(self._kept)
+        self._kept.append(Common(number, Query((rows,), tuple(map(Target, columns)))))
+        return replace(rows, rows=Rows.COMMON, head=(number,))
+
+    def _add_split(self, choice: Choice, split: Split, *, runs_once: bool) -> Derived:
+        query = choice.cut.fragment
+        size = Size.of(query, split, self._scans)
+        relations = tuple(sorted(split.relations.intersection(query.tables())))
+        limits = (size.tasks_max, size.workers_max)
+        start = (query, self._next_relation, split.driver, relations)
+        return self._add(
+            Fragment(*start, *limits, choice.strategy, choice.reason), runs_once=runs_once
+        )
+
+    def _visit(self, query: Query, *, runs_once: bool) -> Query:
+        """Return what remains of a query on the gateway."""
+        if len(self._fragments) < FRAGMENTS_MAX:
+            if (rest := self._cut(query, runs_once=runs_once)) is not None:
+                query = rest
+            elif runs_once:
+                query = self._gather_inner_sides(query)
+
+        def in_expr(expr: Expr) -> Expr:
+            if expr.query is None:
+                return expr
+            return replace(expr, query=self._visit(expr.query, runs_once=False))
+
+        def in_item(item: Item) -> Item:
+            if isinstance(item, Join):
+                return replace(item, left=in_item(item.left), right=in_item(item.right))
+            if isinstance(item, Scan):
+                return item
+            once = runs_once and not (item.rows == Rows.QUERY and item.head)
+            return replace(
+                item, queries=tuple(self._visit(it, runs_once=once) for it in item.queries)
+            )
+
+        commons = tuple(
+            replace(
+                common,
+                query=self._visit(common.query, runs_once=runs_once),
+                recursion=common.recursion and self._visit(common.recursion, runs_once=False),
+            )
+            for common in query.commons
+        )
+        query = replace(query, commons=commons, items=tuple(map(in_item, query.items)))
+        return query.map(lambda expr: expr.rewrite(in_expr))
+
+    def _cut(self, query: Query, *, runs_once: bool) -> Query | None:
+        """Cut a query where that pays, and return the rest."""
+        split = self._best_split(query)
+        choice: Choice | str
+        if isinstance(split, str):
+            choice = split
+        else:
+            choice = strategies.choose(query, split, self._next_relation, self._facts, self._scans)
+        if isinstance(choice, Choice) and not runs_once and not _is_reduced(choice.cut.fragment):
+            choice = "a subquery would have to keep all its rows"
+        if isinstance(choice, Choice) and isinstance(split, Split):
+            choice = strategies.with_join_strategy(choice, split, self._facts)
+            rows = self._add_split(choice, split, runs_once=runs_once)
+            return replace(choice.cut.rest, items=(rows,))
+        scanned = (it.relation for it in query.nodes() if isinstance(it, Scan))
+        if any(self._facts.tables[it].shards for it in scanned):
+            self._reasons.append(str(choice))
+        return None
+
+    def _best_split(self, query: Query) -> Split | str:
+        """Return the split that divides the most rows, or the reason why there is none."""
+        joins, tables = Query(query.items, filter=query.filter), self._facts.tables
+        sized = [(Size.of(joins, it, self._scans), it) for it in self._splitter.splits(query)]
+        worthwhile = [
+            (size, split)
+            for size, split in sized
+            if size.is_worthwhile(is_local=tables[split.driver].shards is None)
+        ]
+        if not worthwhile:
+            if any(tables[split.driver].shards for _, split in sized):
+                return "each task would read more rows again than it saves"
+            if self._scans.undivided.intersection(joins.tables()):
+                return "rows are looked up in a unique index without the distribution column"
+            return "the distributed tables are on the inner side of an outer, semi or anti join"
+        if not is_closed(joins, self._facts):
+            return "FROM or WHERE reads an outer query or WITH, or calls a volatile function"
+        return max(worthwhile, key=lambda it: (it[0].split, len(it[1].relations)))[1]
+
+    def _gather_inner_sides(self, query: Query) -> Query:
+        """Have tasks scan and filter the large tables that are the inner side of a join."""
+        joins = (it for it in query.nodes() if isinstance(it, Join) and it.kind != JoinKind.INNER)
+        for relation in [it.right.relation for it in joins if isinstance(it.right, Scan)]:
+            if len(self._fragments) < FRAGMENTS_MAX:
+                query = self._gather_inner_side(query, Scan(relation))
+        return query
+
+    def _gather_inner_side(self, query: Query, scan: Scan) -> Query:
+        join = next(it for it in query.nodes() if isinstance(it, Join) and it.right == scan)
+        movable = [] if join.kind == JoinKind.FULL else conjuncts(join.on)
+        alone = ((it, Query((scan,), filter=it)) for it in movable)
+        own = [
+            it for it, of in alone if of.tables() == [scan.relation] and is_closed(of, self._facts)
+        ]
+        if not self._is_worth_gathering(query, scan, has_filter=bool(own)):
+            return query
+        on = all_of(it for it in conjuncts(join.on) if it not in own)
+        query = _with_right_side(query, scan, scan, on)
+        targets, query = cuts.gather_columns(query, {scan.relation}, self._next_relation)
+        cut = cuts.Cut(Query((scan,), targets, all_of(own)), query)
+        choice = Choice(cut, "gather rows", "the gateway joins, since unmatched rows matter")
+        split = Split(scan.relation, frozenset([scan.relation]), frozenset(), frozenset())
+        rows = self._add_split(choice, split, runs_once=True)
+        join = next(it for it in query.nodes() if isinstance(it, Join) and it.right == scan)
+        return _with_right_side(query, scan, rows, join.on)
+
+    def _is_worth_gathering(self, query: Query, scan: Scan, *, has_filter: bool) -> bool:
+        """Whether the gateway would read the whole table anyway, instead of probing its index."""
+        table, rows = self._facts.tables[scan.relation], self._scans.rows
+        is_large_enough = has_filter and rows[scan.relation] >= strategies.LOCAL_ROWS_MIN
+        if scan.relation in self._scans.undivided or not (table.shards or is_large_enough):
+            return False
+        source = next(it for it in sources_of(query, self._facts) if it.item == scan)
+        probing = [it.partner for it in source.constraints if it.column[1] in table.indexed]
+        sizes = [rows.get(partner[0], 0) if partner else 0 for partner in probing]
+        return not sizes or (has_filter and min(sizes) * _PROBE_RATIO > rows[scan.relation])
+
+
+def _is_reduced(fragment: Query) -> bool:
+    return bool(fragment.grouping or fragment.is_distinct or fragment.limit)
+
+
+def _with_right_side(query: Query, old: Scan, new: Item, on: Expr | None) -> Query:
+    """Replace the right side and the condition of the join whose right side is `old`."""
+
+    def visit(item: Item) -> Item:
+        if not isinstance(item, Join):
+            return item
+        if item.right == old:
+            return replace(item, right=new, on=on)
+        return replace(item, left=visit(item.left), right=visit(item.right))
+
+    return replace(query, items=tuple(map(visit, query.items)))

@@ -1,0 +1,153 @@
+"""Finds the shards that a statement can skip, and estimates how many rows each scan reads.
+
+A table is *pinned* if its distribution column can only have values that are known before any row is
+read. The core computes them for each execution, so one plan serves all parameters. Pins spread
+along equalities, into correlated subqueries, and into subqueries of FROM.
+"""
+
+from collections import Counter
+from dataclasses import dataclass, field
+from typing import TypeAlias
+
+from phantomdb.control.planning.bound.tree import (
+    Column,
+    Derived,
+    Expr,
+    Query,
+    Rows,
+    Scan,
+    Tag,
+    outer_values,
+)
+from phantomdb.control.planning.facts import Facts, Table, bare
+from phantomdb.control.planning.sources import Constraint, Source, Value, input_column, sources_of
+
+Values: TypeAlias = tuple[Value, ...]
+
+_READS_ROWS = (Tag.COLUMN, Tag.GROUP_KEY, Tag.AGGREGATE, Tag.SUBQUERY)
+#: A range of an index is taken to hold one in so many rows of a distributed table.
+_RANGE_SHARE = 10
+
+
+@dataclass(slots=True)
+class Scans:
+    """What is known of a statement's scans, by relation."""
+
+    pins: dict[int, Values] = field(default_factory=dict)
+    #: About how many rows are read. 0 stands for the few that a key or an index finds.
+    rows: dict[int, int] = field(default_factory=dict)
+    #: Scans that must see all shards: they use a global index, or occur in several places.
+    undivided: set[int] = field(default_factory=set)
+
+
+def analyze(query: Query, facts: Facts) -> Scans:
+    """Return the pins and sizes of all scans of a statement."""
+    scans = Scans(undivided={it for it, count in Counter(query.tables()).items() if count > 1})
+    _visit(query, {}, facts, scans)
+    return scans
+
+
+def _visit(query: Query, given: dict[Column, Values], facts: Facts, scans: Scans) -> None:
+    """Analyze one query, some of whose own or outer columns can only have the `given` values."""
+    sources = sources_of(query, facts)
+    known = _known_values(sources, given, facts)
+    few = _with_few_rows(sources, facts)
+    for source in sources:
+        item = source.item
+        if isinstance(item, Scan):
+            _note_scan(source, known, facts, scans)
+            if item.relation in few:
+                scans.rows[item.relation] = 0
+        elif item.rows == Rows.QUERY:
+            inner = _handed(outer_values(item), known, facts) | _through_targets(item, known)
+            _visit(item.queries[0], inner, facts, scans)
+    for part in query.parts():
+        _visit(part, {}, facts, scans)
+    for subquery, outer in query.subqueries():
+        _visit(subquery, _handed(outer, known, facts), facts, scans)
+
+
+def _is_constant(expr: Expr, facts: Facts) -> bool:
+    return not any(it.tag in _READS_ROWS or facts.is_volatile(it) for it in expr.walk())
+
+
+def _resolve(value: Value, known: dict[Column, Values], facts: Facts) -> Values | None:
+    if _is_constant(value.expr, facts):
+        return (value,)
+    column = None if value.is_array else bare(value.expr).column
+    return known.get(column) if column else None
+
+
+def _known_values(
+    sources: list[Source], given: dict[Column, Values], facts: Facts
+) -> dict[Column, Values]:
+    """Return the columns that can only have certain values."""
+    known = dict(given)
+    pending = [it for source in sources for it in source.constraints if not it.is_bound]
+    while True:
+        count = len(known)
+        for constraint in pending:
+            found = [_resolve(value, known, facts) for value in constraint.values]
+            if constraint.column not in known and all(found):
+                known[constraint.column] = tuple(it for values in found for it in values or ())
+        if len(known) == count:
+            return known
+
+
+def _handed(
+    outer: dict[Column, Expr], known: dict[Column, Values], facts: Facts
+) -> dict[Column, Values]:
+    """Return the values of a subquery's outer columns, as far as they are known."""
+    found = {name: _resolve(Value(value), known, facts) for name, value in outer.items()}
+    return {name: values for name, values in found.items() if values}
+
+
+def _through_targets(item: Derived, known: dict[Column, Values]) -> dict[Column, Values]:
+    """Return the known values of a subquery's output as those of the columns that it shows."""
+    query = item.queries[0]
+    if query.limit or query.offset or query.windows or query.distinct_on:
+        return {}
+    return {
+        column: known[item.relation, number]
+        for number, target in enumerate(query.targets, 1)
+        if (item.relation, number) in known and (column := input_column(query, target.expr))
+    }
+
+
+def _note_scan(source: Source, known: dict[Column, Values], facts: Facts, scans: Scans) -> None:
+    relation = source.item.relation
+    table = facts.tables[relation]
+    rows = table.rows
+    if any((relation, column) in known for column in table.globally_indexed):
+        scans.undivided.add(relation)
+    values = known.get((relation, table.key))
+    if table.shards and values and relation not in scans.undivided:
+        scans.pins[relation] = values
+        rows = rows * min(len(values), table.shards[1]) // table.shards[1]
+    bounds = (it for it in source.constraints if it.is_bound and it.column[1] in table.indexed)
+    if any(_is_constant(it.values[0].expr, facts) for it in bounds):
+        # A local table keeps its single worker then, which is right for the usual small range.
+        rows = rows // _RANGE_SHARE if table.shards else 0
+    scans.rows[relation] = rows
+
+
+def _with_few_rows(sources: list[Source], facts: Facts) -> set[int]:
+    """Return the tables that are looked up by index: by constants, outer columns or such tables."""
+    many = {source.item.relation for source in sources}
+
+    def finds_few(constraint: Constraint, table: Table) -> bool:
+        read = (it.column for value in constraint.values for it in value.expr.walk())
+        is_indexed = not constraint.is_bound and constraint.column[1] in table.indexed
+        return is_indexed and not any(column and column[0] in many for column in read)
+
+    few: set[int] = set()
+    while found := {
+        source.item.relation
+        for source in sources
+        if isinstance(source.item, Scan)
+        and source.item.relation in many
+        and any(finds_few(it, facts.tables[source.item.relation]) for it in source.constraints)
+    }:
+        few |= found
+        many -= found
+    return few

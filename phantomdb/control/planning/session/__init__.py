@@ -1,0 +1,1 @@
+"""Answers the requests of SQL sessions for plans and schema changes."""

@@ -1,0 +1,103 @@
+"""Answers the events of sessions: what the core cannot decide by itself.
+
+A plan is answered at once, a schema change as soon as there are numbers for new tables. Nothing of
+either has happened then: the core writes what was decided with the session's transaction. An error
+of the decision is the answer of the statement.
+"""
+
+import logging
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.control.catalog import changes
+from phantomdb.control.catalog.distribution.tables import Distribute, ShardRequest
+from phantomdb.control.planning import messages, route
+from phantomdb.control.planning.plan import Query
+from phantomdb.control.planning.session.numbers import ObjectNumbers
+from phantomdb.control.planning.session.prefixes import PrefixBarrier
+from phantomdb.core import Node
+from phantomdb.core.events import SessionWants
+from phantomdb.core.session_events import CallWanted, PlanWanted, PrefixesChanged, SchemaWanted
+
+logger = logging.getLogger("phantomdb.session.decisions")
+
+
+class Undecided(PhantomError, sqlstate="XX000"):
+    """A decision met a mistake of ours; the log of the node has it."""
+
+
+def _distribute(facts: bytes) -> bytes:
+    try:
+        return messages.distribute(facts)
+    except Exception:
+        # A mistake in the planner costs speed, not the statement.
+        logger.exception("a query could not be planned")
+        return messages.spanning("the planner failed; see the node's log")
+
+
+class Decisions:
+    """Decides for all sessions of a node."""
+
+    def __init__(
+        self,
+        node: Node,
+        nursery: trio.Nursery,
+        place: Callable[[ShardRequest], Awaitable[tuple[int, int]]],
+        call: Callable[[int, CallWanted], Awaitable[None]],
+        prefixes: PrefixBarrier,
+    ) -> None:
+        """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions."""
+        self._call = call
+        self._prefixes = prefixes
+        self._node = node
+        self._place = place
+        self._nursery = nursery
+        self._numbers = ObjectNumbers(node)
+
+    def wanted(self, event: SessionWants) -> None:
+        """Decide, or begin to."""
+        match event.wanted:
+            case PlanWanted(number, query):
+                self._plan(event.session, number, query)
+            case SchemaWanted(number, change):
+                self._nursery.start_soon(self._change, event.session, number, change)
+            case CallWanted() as call:
+                self._nursery.start_soon(self._call, event.session, call)
+            case PrefixesChanged(number):
+                self._nursery.start_soon(self._prefixes.answer, event.session, number)
+
+    def _plan(self, session: int, event: int, encoded: bytes) -> None:
+        query = Query.decode(encoded)
+        try:
+            plan = route.plan(query, self._node.groups)
+        except PhantomError as error:
+            self._node.fail_session(session, event, error)
+        else:
+            self._node.plan_session(
+                session, event, plan.encode(query.facts and _distribute(query.facts))
+            )
+
+    async def _change(self, session: int, event: int, encoded: bytes) -> None:
+        try:
+            change = changes.decode(encoded)
+            if isinstance(change, Distribute) and isinstance(change.target, ShardRequest):
+                first_set, copies = await self._place(change.target)
+                target = replace(change.target, copies=copies)
+                change = replace(change, target=target, first_set=first_set)
+            wanted = change.numbers_wanted
+            decision = change.decide(await self._numbers.take(wanted) if wanted else ())
+            objects = {
+                oid: None if it is None else it.encode() for oid, it in decision.objects.items()
+            }
+        except PhantomError as error:
+            self._node.fail_session(session, event, error)
+            return
+        except Exception:
+            # A mistake in here costs its statement, and no other.
+            logger.exception("a schema change could not be decided")
+            self._node.fail_session(session, event, Undecided("the schema change failed"))
+            return
+        self._node.change_schema(session, event, objects, decision.remarks)

@@ -1,0 +1,62 @@
+"""Numbers of tables and other objects: no two ever get the same.
+
+The counter is a row of the system group. A node takes a range of it at a time, and forgets what is
+left when it stops.
+"""
+
+from collections.abc import Sequence
+
+import trio
+
+from phantomdb.base.errors import Conflict
+from phantomdb.control.catalog.keys import (
+    COUNTERS,
+    FIRST_USER_OID,
+    OID_COUNTER,
+    SYSTEM_GROUP,
+    Key,
+    number_value,
+    value_number,
+)
+from phantomdb.core import Node
+from phantomdb.core.rows import RowSpan, RowWrite
+
+#: So many are taken at once.
+RANGE = 64
+#: How often the counter is read again since another node was faster.
+TRIES = 20
+
+
+class ObjectNumbers:
+    """What a node has taken of the counter."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._left = range(0)
+        self._counter = trio.Lock()
+
+    async def take(self, count: int) -> Sequence[int]:
+        """Return so many numbers, one after the other, that nobody else gets.
+
+        Raises `Conflict` after `TRIES` meetings with other nodes, `NoLeader`. Cancelled, it may
+        lose some numbers.
+        """
+        async with self._counter:
+            if len(self._left) < count:
+                self._left = await self._next_range(max(count, RANGE))
+            taken, self._left = self._left[:count], self._left[count:]
+            return taken
+
+    async def _next_range(self, count: int) -> range:
+        key: Key = [OID_COUNTER]
+        for _ in range(TRIES):
+            [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(COUNTERS, key)])
+            first = value_number(rows[0].value) if rows else FIRST_USER_OID
+            version = rows[0].version if rows else 0
+            write = RowWrite(COUNTERS, key, number_value(first + count), seen=version)
+            try:
+                await self._node.write_rows(SYSTEM_GROUP, [write])
+            except Conflict:
+                continue
+            return range(first, first + count)
+        raise Conflict("object numbers: too many nodes want some at once")

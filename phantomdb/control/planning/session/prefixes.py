@@ -1,0 +1,76 @@
+"""Delays the reply to a change of a table with key prefixes until the other nodes have applied it.
+
+SQL needs no such wait, because shards refuse a statement that was bound to an old descriptor. A
+Redis key names no table, so a node with an old catalog would store a row's key as an ordinary one.
+"""
+
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import count
+
+import trio
+
+from phantomdb.base.errors import PhantomError, Remark
+from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.core import Node, messages
+from phantomdb.core.messages.catalog import CatalogApplied, CatalogMessage, CatalogWanted
+
+#: How long a commit waits for a node that is linked but does not answer.
+WAIT_S = 3.0
+
+
+@dataclass(slots=True)
+class _Round:
+    missing: set[int]
+    answered: trio.Event = field(default_factory=trio.Event)
+
+
+class PrefixBarrier:
+    """Both sides of the wait, on one node."""
+
+    def __init__(
+        self, node: Node, nursery: trio.Nursery, linked: Callable[[], Collection[int]]
+    ) -> None:
+        """`linked` returns the connected peers that read the barrier's messages."""
+        self._node = node
+        self._nursery = nursery
+        self._linked = linked
+        #: Tokens never repeat, so that answers meant for an earlier process are ignored.
+        self._tokens = count(node.incarnation << 32)
+        self._rounds: dict[int, _Round] = {}
+
+    async def answer(self, session: int, event: int) -> None:
+        """Release a session once all linked nodes have its change; warn of those that are late."""
+        token, round_ = next(self._tokens), _Round(set(self._linked()))
+        self._rounds[token] = round_
+        for peer in sorted(round_.missing):
+            self._node.send_control(peer, messages.encode(CatalogWanted(token)))
+        if round_.missing:
+            with trio.move_on_after(WAIT_S):
+                await round_.answered.wait()
+        del self._rounds[token]
+        late = sorted(round_.missing.intersection(self._linked()))
+        self._node.answer_call(session, event, [], [_warning(peer) for peer in late])
+
+    def on_message(self, peer: int, message: CatalogMessage) -> None:
+        """Handle a peer's message; nothing here waits."""
+        if isinstance(message, CatalogWanted):
+            self._nursery.start_soon(self._apply, peer, message.token)
+        elif round_ := self._rounds.get(message.token):
+            round_.missing.discard(peer)
+            if not round_.missing:
+                round_.answered.set()
+
+    async def _apply(self, peer: int, token: int) -> None:
+        with trio.move_on_after(WAIT_S), suppress(PhantomError):
+            await self._node.barrier(ROWS_GROUP)
+            self._node.send_control(peer, messages.encode(CatalogApplied(token)))
+
+
+def _warning(peer: int) -> Remark:
+    return Remark(
+        "01000",
+        f"node {peer} has not confirmed the change of a table with key prefixes",
+        detail="The change is committed. That node uses the earlier prefixes until it catches up.",
+    )

@@ -1,0 +1,124 @@
+"""The relations of a FROM, each with the conditions that its rows must meet.
+
+A condition *governs* a relation if no row of that relation which fails it can affect the result.
+WHERE and the ON of an inner join govern all relations below them. The ON of a left, semi or anti
+join governs only the right side, and that of a full join nothing. Only strict conditions are kept,
+so removing a failing row cannot add a result row through an outer join either.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from phantomdb.control.planning.bound.tree import (
+    Column,
+    Derived,
+    Expr,
+    Item,
+    Join,
+    JoinKind,
+    Query,
+    Scan,
+    Tag,
+    conjuncts,
+)
+from phantomdb.control.planning.facts import Facts, bare, key_class
+
+
+@dataclass(frozen=True, slots=True)
+class Value:
+    """A value that a column may equal, or an array of such values."""
+
+    expr: Expr
+    is_array: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Constraint:
+    """A column equals one of some values, or is only bounded by one."""
+
+    column: Column
+    values: tuple[Value, ...]
+    is_bound: bool = False
+
+    @property
+    def partner(self) -> Column | None:
+        """The other column, if the constraint is an equality of two columns."""
+        if self.is_bound or len(self.values) > 1 or self.values[0].is_array:
+            return None
+        return bare(self.values[0].expr).column
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A relation of a FROM."""
+
+    item: Scan | Derived
+    #: Whether each result row stems from exactly one of its rows. Only such a relation can drive.
+    is_preserved: bool
+    #: The governing conditions on its columns.
+    constraints: tuple[Constraint, ...]
+
+
+def sources_of(query: Query, facts: Facts) -> list[Source]:
+    """Return the relations of a query's FROM, in the order in which they are written."""
+
+    def visit(item: Item, governing: list[Constraint], *, is_preserved: bool) -> Iterator[Source]:
+        if not isinstance(item, Join):
+            own = tuple(it for it in governing if it.column[0] == item.relation)
+            yield Source(item, is_preserved, own)
+            return
+        is_inner, is_full = item.kind == JoinKind.INNER, item.kind == JoinKind.FULL
+        with_on = governing if is_full else governing + _constraints(item.on, facts)
+        left = with_on if is_inner else governing
+        yield from visit(item.left, left, is_preserved=is_preserved and not is_full)
+        yield from visit(item.right, with_on, is_preserved=is_preserved and is_inner)
+
+    where = _constraints(query.filter, facts)
+    return [source for item in query.items for source in visit(item, where, is_preserved=True)]
+
+
+def _constraints(condition: Expr | None, facts: Facts) -> list[Constraint]:
+    return [it for conjunct in conjuncts(condition) for it in _implied(conjunct, facts)]
+
+
+def _implied(condition: Expr, facts: Facts) -> list[Constraint]:
+    """Return the constraints that follow from one condition."""
+    operands = condition.operands
+    if condition.tag == Tag.OR:
+        return _common_to([_constraints(operand, facts) for operand in operands])
+    if condition.tag not in (Tag.CALL, Tag.IN, Tag.ANY_OF):
+        return []
+    is_equality = condition.head[0] in facts.equalities
+    found: list[tuple[Expr, list[Value]]] = []
+    if condition.tag == Tag.CALL and (is_equality or condition.head[0] in facts.comparisons):
+        left, right = operands
+        found = [(left, [Value(right)]), (right, [Value(left)])]
+    elif condition.tag == Tag.IN and is_equality:
+        found = [(operands[0], [Value(it) for it in operands[1:]])]
+    elif condition.tag == Tag.ANY_OF and is_equality and not condition.head[1]:
+        found = [(operands[0], [Value(operands[1], is_array=True)])]
+    return [
+        Constraint(column, tuple(values), is_bound=not is_equality)
+        for side, values in found
+        if (column := bare(side).column)
+        # The core checks the type of an array's elements.
+        and all(it.is_array or key_class(it.expr.type) == key_class(side.type) for it in values)
+    ]
+
+
+def _common_to(arms: list[list[Constraint]]) -> list[Constraint]:
+    """Return the constraints of an OR: on columns that each of its arms equates with values."""
+    by_column = [{it.column: it.values for it in arm if not it.is_bound} for arm in arms]
+    return [
+        Constraint(column, tuple(dict.fromkeys(it for arm in by_column for it in arm[column])))
+        for column in by_column[0]
+        if all(column in arm for arm in by_column)
+    ]
+
+
+def input_column(query: Query, expr: Expr) -> Column | None:
+    """Return the column that an expression above a query's grouping shows unchanged, if any."""
+    expr = bare(expr)
+    if query.grouping is None:
+        return expr.column
+    return bare(query.grouping.keys[expr.head[0]]).column if expr.tag == Tag.GROUP_KEY else None

@@ -1,0 +1,58 @@
+"""Chooses the sets that hold a table's shards. Pure.
+
+Colocated tables share their sets, so equal distribution values lie in the same Raft group. A
+colocation exists only while tables use it. Groups are never dropped: sets that no table uses are
+given to the next colocation that fits and wants the same number of copies.
+
+Two transactions may pick the same unused sets at once. Their tables then share groups, which is
+safe, since every table has its own keys within a set.
+"""
+
+from collections.abc import Collection
+
+from phantomdb.base.errors import LimitExceeded
+from phantomdb.control.catalog.distribution.tables import ShardRequest
+from phantomdb.control.catalog.keys import FIRST_SHARD_SET
+
+#: The most shard groups of a cluster.
+SHARDS_MAX = 1_024
+
+
+class TooManyShards(LimitExceeded):
+    """The new shard groups would exceed the cluster's limit."""
+
+
+def choose(request: ShardRequest, unfit: Collection[int] = ()) -> range:
+    """Return the sets for a request, which may not be allocated yet. Raises `TooManyShards`.
+
+    The sets in `unfit` are chosen only if the request names them.
+    """
+    first = _existing(request, unfit) or _unused(request, unfit)
+    return range(first, first + request.count)
+
+
+def _existing(request: ShardRequest, unfit: Collection[int]) -> int | None:
+    if isinstance(request.colocate_with, int):
+        return request.colocate_with
+    if request.colocate_with == "none":
+        return None
+    wanted = request.count, request.type_oid
+    alike = (it.first_set for it in request.in_use if (it.count, it.type_oid) == wanted)
+    return min((first for first in alike if first not in unfit), default=None)
+
+
+def _unused(request: ShardRequest, unfit: Collection[int]) -> int:
+    """Return the start of the first run of unused sets that is long enough."""
+    first = FIRST_SHARD_SET
+    taken = [(it.first_set, it.count) for it in request.in_use] + [(it, 1) for it in unfit]
+    for start, count in sorted(taken):
+        if first + request.count <= start:
+            break
+        first = max(first, start + count)
+    if first + request.count > FIRST_SHARD_SET + SHARDS_MAX:
+        raise TooManyShards(
+            f"the cluster cannot hold {request.count} more shards",
+            detail=f"A cluster has at most {SHARDS_MAX} shard groups; colocated tables share them.",
+            hint="Colocate the table with another one, or give a smaller shard_count.",
+        )
+    return first

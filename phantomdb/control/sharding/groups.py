@@ -1,0 +1,143 @@
+"""Allocates the Raft groups of shards, and founds those that belong on this node.
+
+A new range of sets is written with its placements, on condition that it is absent, so two nodes
+never allocate overlapping ranges. Each node follows the rows, and creates the groups that name it
+as a founder.
+"""
+
+from contextlib import suppress
+from dataclasses import replace
+from typing import Protocol
+
+import cbor2
+import trio
+
+from phantomdb.base.errors import Conflict, NoLeader, Refused, UnknownOutcome
+from phantomdb.control.catalog.distribution.tables import ShardRequest
+from phantomdb.control.catalog.keys import SHARD_RANGES, SYSTEM_GROUP
+from phantomdb.control.sharding import colocation, planner
+from phantomdb.control.sharding.leaders import preferred_leader
+from phantomdb.control.sharding.placement import COPIES, Condition, Hosts, Placement
+from phantomdb.control.sharding.store import PlacementStore
+from phantomdb.core import Node
+from phantomdb.core.rows import RowWrite
+
+#: How often an allocation is tried while other nodes write first.
+ALLOCATE_TRIES = 20
+#: The interval between campaigns in a new group. Peers drop its messages until they have added it.
+CAMPAIGN_AGAIN_S = 0.02
+#: How long the preferred leader keeps campaigning. After that, election timers take over.
+CAMPAIGN_S = 1.0
+#: How long a statement waits for the leaders of its shards, and the interval between checks.
+LEADERS_WAIT_S = 10.0
+LEADERS_CHECK_S = 0.01
+
+
+class Surroundings(Protocol):
+    """What founding needs to know about the cluster."""
+
+    def hosts(self) -> Hosts:
+        """Return all nodes that are members or hold a copy."""
+        ...
+
+    def can_move_copies(self) -> bool:
+        """Whether every member's release can hold only some of the groups."""
+        ...
+
+    def leaders(self) -> dict[int, int]:
+        """Return the leader of each group that has a known one."""
+        ...
+
+
+class ShardGroups:
+    """The shard groups of the cluster, as one node allocates and founds them."""
+
+    def __init__(self, node: Node, store: PlacementStore, cluster: Surroundings) -> None:
+        self._node = node
+        self._store = store
+        self._cluster = cluster
+        #: The groups that this process need not found any more.
+        self._considered: set[int] = set()
+
+    async def place(self, request: ShardRequest) -> tuple[int, int]:
+        """Return the first set of a table's shards and their copies, once they have leaders.
+
+        Raises `TooManyShards` or `Refused`. Sets that were allocated before an error or a
+        cancellation remain for later tables.
+        """
+        sets = await self._allocate(request)
+        if not await self.wait_for_leaders(range(sets.start + 1, sets.stop + 1), LEADERS_WAIT_S):
+            raise NoLeader(f"the table's shards have no leaders after {LEADERS_WAIT_S:g} s")
+        return sets.start, self._store.placements[sets.start + 1].copies
+
+    async def wait_for_leaders(self, groups: range, limit_s: float) -> bool:
+        """Return whether all of `groups` have leaders within the limit."""
+        with trio.move_on_after(limit_s):
+            while set(groups) - self._cluster.leaders().keys():
+                await trio.sleep(LEADERS_CHECK_S)
+            return True
+        return False
+
+    async def _allocate(self, request: ShardRequest) -> range:
+        store = self._store
+        for _ in range(ALLOCATE_TRIES):
+            await store.refresh()
+            hosts = self._cluster.hosts()
+            shards = [it for it in store.placements.values() if it.is_shard]
+            unfit = {it.group - 1 for it in shards if not _fits(it, request.copies, hosts)}
+            sets = colocation.choose(request, unfit)
+            if sets.stop <= store.end:
+                return sets
+            placed = self._founded(range(store.end + 1, sets.stop + 1), request.copies, hosts)
+            # A node that gets no share now is given one once it is up again.
+            absent = {host.id for host in hosts.values() if not host.is_up}
+            state = store.state
+            if state.balanced is not None:
+                state = replace(state, balanced=state.balanced - absent)
+            value = cbor2.dumps([store.end, sets.stop - store.end])
+            rows = [
+                RowWrite(SHARD_RANGES, [store.end], value, seen=0),
+                *store.writes(state, placed),
+            ]
+            # The next read tells whether a write with an unknown outcome has happened.
+            with suppress(Conflict, UnknownOutcome):
+                await self._node.write_rows(SYSTEM_GROUP, rows)
+        raise Conflict("too many nodes allocate shards at once")
+
+    def _founded(self, groups: range, copies: int, hosts: Hosts) -> list[Placement]:
+        if not self._cluster.can_move_copies():
+            if copies != COPIES:
+                message = "phantom.shard_copies needs a newer release on some member"
+                raise Refused(message, hint="Upgrade and start all nodes first.")
+            return [Placement.founded(it, self._node.founders, groups.start) for it in groups]
+        existing, policy = list(self._store.placements.values()), self._store.state.policy
+        placed = planner.found(groups, copies, hosts, existing, policy)
+        if not placed:
+            raise Refused("no node can take new shards", hint="See `phantomdb node list`.")
+        return placed
+
+    async def found_missing(self) -> None:
+        """Create the groups that name this node as a founder, and campaign in those it should lead.
+
+        The core never creates a replica twice, so a group that has moved away stays away.
+        """
+        node, own = self._node, set()
+        eligible = {host.id for host in self._cluster.hosts().values() if host.can_lead}
+        for placement in list(self._store.placements.values()):
+            group = placement.group
+            if placement.is_shard and group not in self._considered:
+                is_founder = node.id in placement.founders and node.id in placement.nodes
+                is_new = is_founder and await node.found_group(group, placement.founders)
+                if is_new and preferred_leader(placement, eligible) == node.id:
+                    own.add(group)
+                self._considered.add(group)
+        with trio.move_on_after(CAMPAIGN_S):
+            while waiting := sorted(own - self._cluster.leaders().keys()):
+                node.campaign(waiting)
+                await trio.sleep(CAMPAIGN_AGAIN_S)
+
+
+def _fits(placement: Placement, copies: int, hosts: Hosts) -> bool:
+    """Whether a group can take a new table. One whose voters were removed is dead for good."""
+    kept = [node for node in placement.voters if hosts[node].condition is not Condition.REMOVED]
+    return placement.copies == copies and 2 * len(kept) > len(placement.voters)

@@ -1,0 +1,118 @@
+"""The cluster's placement policy: the failure that it must survive, and its preferred region. Pure.
+
+A node's location is its labels `region` and `zone`. The policy ranks sets of nodes by how crowded
+they are, and the planner picks the least crowded. So a repair still happens when a whole zone is
+gone, and its copies return when the zone does.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+
+from phantomdb.control.sharding.placement import COPIES, Condition, Host, Hosts, Placement
+
+#: The copies of each group under `survive region`. Two may share a region, so a group can also lose
+#: any two nodes, and its leader's region can lose one without giving up the leadership.
+REGION_COPIES = 5
+#: A majority survives the loss of a zone or region only if there are this many.
+DOMAINS_MIN = 3
+_PAIR = 2
+
+
+class Survive(StrEnum):
+    """The largest failure after which every group must still have a quorum."""
+
+    NODE = "node"
+    ZONE = "zone"
+    REGION = "region"
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """What `phantomdb region survive` and `prefer` have set. An empty `prefer` is no preference."""
+
+    survive: Survive = Survive.NODE
+    prefer: str = ""
+
+    @property
+    def is_default(self) -> bool:
+        """Whether it asks for nothing, so that labels only guide new copies and balancing."""
+        return self.survive is Survive.NODE and not self.prefer
+
+    def domain(self, host: Host) -> str:
+        """Return the zone or region that fails together with a node; "" if it has no such label."""
+        return host.zone if self.survive is Survive.ZONE else host.region
+
+    def is_preferred(self, host: Host) -> bool:
+        """Whether a node is in the preferred region."""
+        return bool(self.prefer) and host.region == self.prefer
+
+    def copies(self, requested: int, hosts: Iterable[Host]) -> int:
+        """Return how many copies a group should have on `hosts`, if its table has `requested`."""
+        if self.survive is Survive.NODE:
+            return requested
+        sizes = Counter(filter(None, map(self.domain, hosts)))
+        has_room = sum(min(size, REGION_COPIES // 2) for size in sizes.values()) >= REGION_COPIES
+        wants_more = self.survive is Survive.REGION or requested > COPIES
+        return REGION_COPIES if has_room and wants_more else COPIES
+
+    def crowding(self, nodes: Iterable[int], hosts: Hosts) -> tuple[int, ...]:
+        """Rank a group's nodes. Lower is better, and all sets of unlabelled nodes rank alike."""
+        held = [hosts[node] for node in nodes]
+        first, second = _pairs(it.region for it in held), _pairs(it.zone for it in held)
+        if self.survive is Survive.ZONE:
+            first, second = second, first
+        unlabelled = 0 if self.survive is Survive.NODE else sum(not self.domain(it) for it in held)
+        return unlabelled, first, not any(map(self.is_preferred, held)), second
+
+    def survives(self, voters: Collection[int], hosts: Hosts) -> bool:
+        """Whether a group keeps a quorum after the failure that it must survive."""
+        if self.survive is Survive.NODE:
+            return True
+        sizes = Counter(self.domain(hosts[node]) for node in voters)
+        # A node without the label could be anywhere.
+        unlabelled = sizes.pop("", 0)
+        return 2 * (max(sizes.values(), default=0) + unlabelled) < len(voters)
+
+    def is_met(self, placement: Placement, hosts: Hosts) -> bool:
+        """Whether a group survives, and has a voter in the preferred region if there is one."""
+        can_prefer = any(self.is_preferred(hosts[node]) for node in placement.voters)
+        return self.survives(placement.voters, hosts) and (can_prefer or not self.prefer)
+
+    def obstacles(self, hosts: Hosts) -> list[str]:
+        """Return why the members cannot meet the policy, even if all of them are running."""
+        staying, found = members(hosts), []
+        if self.survive is not Survive.NODE:
+            if unlabelled := [it.name for it in staying if not self.domain(it)]:
+                found.append(f"the label {self.survive} is missing on {', '.join(unlabelled)}")
+            domains = sorted(filter(None, {self.domain(it) for it in staying}))
+            if len(domains) < DOMAINS_MIN:
+                listed = f" ({', '.join(domains)})" if domains else ""
+                found.append(
+                    f"surviving the loss of a {self.survive} takes nodes in {DOMAINS_MIN} "
+                    f"{self.survive}s, not {len(domains)}{listed}"
+                )
+        preferred = [it for it in staying if self.is_preferred(it)]
+        if self.prefer and not preferred:
+            found.append(f"no node has the label region={self.prefer}")
+        elif self.prefer and not any(it.may_lead for it in preferred):
+            found.append(f"all nodes in {self.prefer} are tagged nofailover")
+        elif self.prefer and len(preferred) < len(staying) == _PAIR:
+            found.append("in a cluster of two nodes only one votes, so leaders cannot move")
+        return found
+
+
+#: The policy of a cluster that has set none.
+DEFAULT_POLICY = Policy()
+
+
+def members(hosts: Hosts) -> list[Host]:
+    """Return the nodes that have joined and are not leaving, whether or not they are reachable."""
+    return [it for it in hosts.values() if not (it.is_leaving or it.condition is Condition.JOINING)]
+
+
+def _pairs(labels: Iterable[str]) -> int:
+    """Count the pairs of nodes that share a label's value."""
+    known = [label for label in labels if label]
+    return (sum(map(known.count, known)) - len(known)) // 2

@@ -1,0 +1,153 @@
+"""Starts and advances jobs, and completes drains. Acts only on the leader of the system group.
+
+Every decision is a conditional write of the job's row, so a deposed leader changes nothing, and a
+new one continues from the row. Repairs, missing copies and balancing for a new node start by
+themselves, once the nodes' conditions have settled.
+"""
+
+import logging
+from collections import Counter
+from contextlib import suppress
+from dataclasses import replace
+
+import trio
+
+from phantomdb.base.errors import Conflict
+from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.control.cluster.journal import Entry
+from phantomdb.control.cluster.nodes import NodeState
+from phantomdb.control.sharding import jobs
+from phantomdb.control.sharding.jobs import ClusterState, Job, Progress, Rebalancing
+from phantomdb.control.sharding.placement import Condition, Hosts, has_quorum
+from phantomdb.control.sharding.planner import Rules
+from phantomdb.control.sharding.rebalancing.survey import Survey
+
+logger = logging.getLogger("phantomdb.cluster.rebalancing.controller")
+
+#: A job starts by itself once no node's condition has changed for this long, so that nodes which
+#: are started together get one plan.
+SETTLE_S = 3.0
+#: The longest that further changes can postpone it.
+SETTLE_S_MAX = 8.0
+#: The author of a job that starts by itself.
+AUTOMATIC = "automatic"
+
+
+def decision_of(job: Job) -> Entry:
+    """Return the decision row for the start or the end of a job."""
+    if job.is_running:
+        reasons = Counter(task.move.reason for task in job.tasks).most_common(3)
+        what, why = (
+            f"job {job.id} starts with {len(job.tasks)} moves",
+            f"{job.author} has asked for it",
+        )
+        if job.author == AUTOMATIC:
+            why = "; ".join(reason for reason, _ in reasons)
+    else:
+        done = sum(task.state is Progress.FINISHED for task in job.tasks)
+        what, why = f"job {job.id} is {job.state}", job.error or f"{done} moves are done"
+    return {"kind": job.kind, "subject": "cluster", "what": what, "why": why}
+
+
+class Controller:
+    """Takes the cluster's next decision about moves."""
+
+    def __init__(self, survey: Survey) -> None:
+        self._survey = survey
+        #: What the last decision to start no job was based on.
+        self._declined: object = None
+        #: The nodes' last conditions, and when they last changed and first changed.
+        self._basis, self._changed_at, self._unsettled_at = "", 0.0, 0.0
+
+    async def step(self) -> None:
+        """Decide once, if this node leads. Raises as `Node.write_rows` does."""
+        survey = self._survey
+        # Every node notes the changes, so that a new leader does not start the wait again.
+        is_settled = self._is_settled(survey.hosts())
+        if survey.node.group(SYSTEM_GROUP).leader != survey.node.id or not survey.can_move_copies():
+            return
+        state, is_held = survey.store.state, survey.configured.known.is_paused
+        labelled = survey.membership.nodes.version
+        inputs = self._basis, labelled, survey.store.version, survey.store.end, is_held
+        may_start = is_settled and inputs != self._declined and not (state.is_paused or is_held)
+        if not (state.running or state.leaving or may_start):
+            return
+        cluster = await survey.look()
+        state = survey.store.state
+        with suppress(Conflict):
+            if await self._complete_drain(state, cluster):
+                return
+            if job := state.running:
+                await self._advance(state, job, cluster)
+            elif not await self._start(state, cluster, may_balance=may_start) and may_start:
+                self._declined = inputs
+
+    def _is_settled(self, hosts: Hosts) -> bool:
+        now = trio.current_time()
+        is_settled = now >= min(self._changed_at + SETTLE_S, self._unsettled_at + SETTLE_S_MAX)
+        basis = " ".join(f"{it.id}:{it.condition}:{it.is_reachable}" for it in hosts.values())
+        if basis == self._basis:
+            return is_settled
+        self._basis, self._changed_at = basis, now
+        self._unsettled_at = now if is_settled else self._unsettled_at
+        return False
+
+    async def _complete_drain(self, state: Rebalancing, cluster: ClusterState) -> bool:
+        """End the drain of one node that is empty, and remove it if that was asked for."""
+        survey = self._survey
+        nodes = survey.membership.nodes
+        for node, removes in state.leaving.items():
+            if state.running or (node in nodes.live and not jobs.is_empty(node, cluster)):
+                continue
+            leaving = {other: it for other, it in state.leaving.items() if other != node}
+            rows = survey.store.writes(replace(state, leaving=leaving))
+            if removes and node in nodes.live:
+                await survey.membership.set_state(node, NodeState.REMOVED, seen=nodes, writes=rows)
+                await survey.store.refresh()
+            else:
+                await survey.commit(rows)
+            return True
+        return False
+
+    async def _advance(self, state: Rebalancing, job: Job, cluster: ClusterState) -> None:
+        new, placements = jobs.advance(job, cluster)
+        if new == job:
+            return
+        state = replace(state, job=new)
+        if not new.is_running:
+            logger.info("job_ended %s", [new.id, new.kind, str(new.state)])
+            is_whole = new.rules is not None and new.rules.balances and new.rules.groups is None
+            state = self._noting_balance(state, cluster, is_balanced=is_whole)
+        rows = self._survey.store.writes(state, placements)
+        await self._survey.commit(rows, None if new.is_running else decision_of(new))
+
+    async def _start(self, state: Rebalancing, cluster: ClusterState, *, may_balance: bool) -> bool:
+        """Start a job if there is anything to do. Returns whether a row was written."""
+        hosts = cluster.hosts
+        if not (may_balance or state.leaving) or (state.is_paused and not state.leaving):
+            return False
+        up = {host.id for host in hosts.values() if host.is_up}
+        balances = may_balance and not state.is_paused and not up <= self._balanced(state)
+        rules = Rules(balances=balances)
+        if moves := cluster.plan(rules):
+            state = jobs.begin(state, cluster, moves, rules, AUTOMATIC)
+            assert state.job is not None, "it has just begun"
+            await self._survey.commit(self._survey.store.writes(state), decision_of(state.job))
+            logger.info("job_started %s", [state.job.id, state.job.kind, len(moves)])
+            return True
+        if balances and has_quorum(self._survey.membership.nodes.live, hosts):
+            state = self._noting_balance(state, cluster, is_balanced=True)
+            await self._survey.commit(self._survey.store.writes(state))
+            return True
+        return False
+
+    def _balanced(self, state: Rebalancing) -> frozenset[int]:
+        return frozenset(self._survey.node.founders) if state.balanced is None else state.balanced
+
+    def _noting_balance(
+        self, state: Rebalancing, cluster: ClusterState, *, is_balanced: bool
+    ) -> Rebalancing:
+        """Record which nodes have their share. One that lost its copies gets them back later."""
+        up = frozenset(host.id for host in cluster.hosts.values() if host.is_up)
+        absent = {it.id for it in cluster.hosts.values() if it.condition is Condition.UNAVAILABLE}
+        return replace(state, balanced=up if is_balanced else self._balanced(state) & (up | absent))

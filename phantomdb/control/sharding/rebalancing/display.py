@@ -1,0 +1,141 @@
+"""Describes nodes, plans and jobs as JSON values, for the admin API and Citus's status."""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.control.sharding.jobs import ClusterState, Job, Progress
+from phantomdb.control.sharding.placement import Condition
+from phantomdb.control.sharding.planner import Move, apply
+from phantomdb.control.sharding.policy import members
+from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.control.sharding.safety import CannotLeave, check_drain
+
+Json = dict[str, object]
+
+
+def describe_nodes(survey: Survey, cluster: ClusterState, moves: Sequence[Move]) -> list[Json]:
+    """Return each node's share of the shards now, and its copies once `moves` are done."""
+    copies: Counter[int] = Counter()
+    sizes: Counter[int] = Counter()
+    planned: Counter[int] = Counter()
+    by_group: dict[int, list[Move]] = {}
+    for move in moves:
+        by_group.setdefault(move.group, []).append(move)
+    shards = [it for it in cluster.placements.values() if it.is_shard]
+    for placement in shards:
+        planned.update(apply(placement, by_group.get(placement.group, ())).nodes)
+        for node in survey.holders(placement.group):
+            copies[node] += 1
+            sizes[node] += cluster.sizes.get(placement.group, 0)
+    leaders = survey.leaders()
+    leads = Counter(leaders.get(it.group) for it in shards)
+    return [
+        {
+            "name": host.name,
+            "condition": str(host.condition),
+            "labels": dict(host.labels),
+            "copies": copies[host.id],
+            "leaders": leads[host.id],
+            "size_bytes": sizes[host.id],
+            "planned_copies": planned[host.id],
+        }
+        for host in cluster.hosts.values()
+        if host.condition is not Condition.REMOVED or copies[host.id]
+    ]
+
+
+def describe_move(survey: Survey, move: Move) -> Json:
+    """Return a move with the names of its nodes."""
+    name_of = survey.membership.nodes.name_of
+    return {
+        "group": move.group,
+        "action": str(move.kind),
+        "from": name_of(move.source) if move.source else None,
+        "to": name_of(move.target) if move.target else None,
+        "size_bytes": move.size_bytes,
+        "reason": move.reason,
+    }
+
+
+def describe_job(survey: Survey, job: Job) -> Json:
+    """Return a job with its progress and its moves."""
+    sizes = {
+        state: sum(it.move.size_bytes for it in job.tasks if it.state is state)
+        for state in Progress
+    }
+    reports = survey.reports.groups
+    sent_bytes = sum(reports[group].sent_bytes for group in job.previous if group in reports)
+    return {
+        "id": job.id,
+        "kind": job.kind,
+        "author": job.author,
+        "state": str(job.state),
+        "started_at": job.started_at,
+        "finished_at": job.finished_at or None,
+        "error": job.error or None,
+        "moves_done": sum(task.state is Progress.FINISHED for task in job.tasks),
+        "moves_total": len(job.tasks),
+        "bytes_done": sizes[Progress.FINISHED] + min(sent_bytes, sizes[Progress.RUNNING]),
+        "bytes_total": sum(sizes.values()),
+        "moves": [describe_move(survey, it.move) | {"state": str(it.state)} for it in job.tasks],
+    }
+
+
+def describe_status(survey: Survey, cluster: ClusterState) -> Json:
+    """Return the running or last job, the drains under way, and the nodes."""
+    state = survey.store.state
+    scheduled = state.running.moves(Progress.SCHEDULED).values() if state.running else ()
+    return {
+        "state": "running" if state.running or state.leaving else "idle",
+        "paused": state.is_paused,
+        "maintenance": survey.configured.known.is_paused,
+        "draining": [survey.membership.nodes.name_of(node) for node in state.leaving],
+        "waiting": None if state.running else _obstacle(state.leaving, cluster),
+        "job": state.job and describe_job(survey, state.job),
+        "nodes": describe_nodes(survey, cluster, [it for moves in scheduled for it in moves]),
+    }
+
+
+def describe_regions(survey: Survey, cluster: ClusterState) -> Json:
+    """Return the policy, whether the groups meet it, and each region's share of all groups."""
+    policy, hosts, leaders = cluster.policy, cluster.hosts, survey.leaders()
+    misplaced = 0
+    for placement in cluster.needed():
+        for actual in cluster.reports(placement):
+            voters = tuple(actual.voters & hosts.keys()) if actual else placement.voters
+            misplaced += not policy.is_met(replace(placement, voters=voters), hosts)
+    groups = [*cluster.placements, ROWS_GROUP]
+    copies = Counter(node for group in groups for node in survey.holders(group))
+    leads = Counter(leaders.get(group) for group in groups)
+    regions = []
+    for name in sorted({it.region for it in members(hosts)}):
+        nodes = [it for it in members(hosts) if it.region == name]
+        regions.append(
+            {
+                "name": name or None,
+                "zones": sorted({it.labels["zone"] for it in nodes if it.zone}),
+                "nodes": [it.name for it in nodes],
+                "up": sum(it.is_up for it in nodes),
+                "copies": sum(copies[it.id] for it in nodes),
+                "leaders": sum(leads[it.id] for it in nodes),
+            }
+        )
+    return {
+        "survive": str(policy.survive),
+        "prefer": policy.prefer or None,
+        "unmet": policy.obstacles(hosts),
+        "misplaced": misplaced,
+        "regions": regions,
+    }
+
+
+def _obstacle(leaving: Iterable[int], cluster: ClusterState) -> str | None:
+    """Return why a drain that was accepted cannot go on now, if so."""
+    for node in cluster.hosts.keys() & leaving:
+        try:
+            check_drain(node, cluster.hosts, cluster.needed(), cluster.policy)
+        except CannotLeave as error:
+            return error.message
+    return None

@@ -1,0 +1,286 @@
+"""Citus's functions for moving shards, and ALTER SYSTEM.
+
+The core has checked a call's rights and the types of its arguments
+(`rust_core/sql/src/system/live/calls.rs`). Values travel as text, and a table as its OID. A call
+takes effect at once, whatever becomes of its transaction.
+"""
+
+import json
+import logging
+from collections import Counter
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+import trio
+
+from phantomdb.base.errors import Conflict, PhantomError, Refused, Remark, UsageError
+from phantomdb.base.world import Address
+from phantomdb.control.catalog.decisions import SUCCESS, WARNING
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.keys import AUDIT, ROWS_GROUP, SHARD_ID_FACTOR, SYSTEM_GROUP
+from phantomdb.control.cluster.availability.configuration import check_parameters
+from phantomdb.control.cluster.journal import Journal
+from phantomdb.control.sharding.jobs import ClusterState, Progress
+from phantomdb.control.sharding.planner import THRESHOLD, Move, Rules
+from phantomdb.control.sharding.rebalancing.display import describe_job, describe_move
+from phantomdb.control.sharding.rebalancing.operations import Operations, single_move
+from phantomdb.core.session_events import CallWanted
+
+logger = logging.getLogger("phantomdb.cluster.rebalancing.functions")
+
+Row = Sequence[str | None]
+#: The values that Citus's options may have. Shards always move online, and by size.
+_CHOICES = {
+    "shard_transfer_mode": ("auto", "force_logical", "block_writes"),
+    "rebalance_strategy": ("by_disk_size", "by_shard_count"),
+}
+#: The hosts that a call may name as `localhost`.
+_LOOPBACK = ("127.0.0.1", "::1")
+#: How long `citus_rebalance_wait` sleeps between checks.
+_CHECK_S = 0.1
+#: Attempts at a change of the configuration that conflicts with others.
+_TRIES = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """A function's rows and notices. The default is the one row of a `void` function."""
+
+    rows: Sequence[Row] = (("",),)
+    remarks: Sequence[Remark] = ()
+
+
+class ClusterFunctions:
+    """Answers the sessions' calls."""
+
+    def __init__(self, operations: Operations, publish: Callable[[], None]) -> None:
+        """`publish` gives the core the current placements and settings, which sessions show."""
+        self._operations = operations
+        self._survey = operations.survey
+        self._node = operations.survey.node
+        self._publish = publish
+        self._functions: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
+            "citus_rebalance_start": self._start,
+            "citus_rebalance_status": self._status,
+            "citus_rebalance_wait": self._wait,
+            "citus_rebalance_stop": self._stop,
+            "rebalance_table_shards": self._rebalance,
+            "get_rebalance_table_shards_plan": self._plan,
+            "citus_move_shard_placement": self._move,
+            "citus_drain_node": self._drain,
+            "citus_remove_node": self._drain,
+            "pg_reload_conf": self._reload,
+            "ALTER SYSTEM": self._alter_system,
+        }
+
+    async def answer(self, session: int, call: CallWanted) -> None:
+        """Run a call, and give the session its result or its error."""
+        try:
+            _check_choices(call)
+            result = await self._functions[call.function](call)
+        except PhantomError as error:
+            self._node.fail_session(session, call.event, error)
+        except Exception:
+            # A bug here costs its statement, and not the node.
+            logger.exception("%s failed", call.function)
+            self._node.fail_session(session, call.event, PhantomError(f"{call.function} failed"))
+        else:
+            self._publish()
+            self._node.answer_call(session, call.event, result.rows, result.remarks)
+
+    async def _start(self, call: CallWanted) -> Result:
+        rules = Rules(balances=call.arguments.get("drain_only") != "t")
+        job = await self._operations.start(call.role, rules)
+        if job is None:
+            return Result([[None]], [Remark(SUCCESS, "No moves available for rebalancing")])
+        hint = "SELECT * FROM citus_rebalance_status() shows its progress."
+        notice = Remark(SUCCESS, f"Scheduled {len(job.tasks)} moves as job {job.id}", hint)
+        return Result([[str(job.id)]], [notice])
+
+    async def _status(self, _call: CallWanted) -> Result:
+        await self._survey.store.refresh()
+        job = self._survey.store.state.job
+        if job is None:
+            return Result([])
+        shown = describe_job(self._survey, job)
+        # Citus calls a finished task "done", and lists only those that run.
+        states = Counter(
+            "done" if it.state is Progress.FINISHED else str(it.state) for it in job.tasks
+        )
+        running = [it for moves in job.moves(Progress.RUNNING).values() for it in moves]
+        details = {key: shown[key] for key in ("bytes_done", "bytes_total", "error")}
+        details |= {
+            "tasks": [describe_move(self._survey, it) for it in running],
+            "task_state_counts": states,
+        }
+        description = f"{job.kind} ({job.author})"
+        times = [job.started_at, job.finished_at or None]
+        return Result(
+            [[str(job.id), str(job.state), "rebalance", description, *times, json.dumps(details)]]
+        )
+
+    async def _wait(self, _call: CallWanted) -> Result:
+        store = self._survey.store
+        await store.refresh()
+        if not (store.state.running or store.state.leaving):
+            return Result(remarks=[Remark(WARNING, "no ongoing rebalance that can be waited on")])
+        while store.state.running or store.state.leaving:
+            await trio.sleep(_CHECK_S)
+        return Result()
+
+    async def _stop(self, call: CallWanted) -> Result:
+        job = await self._operations.stop(call.role)
+        paused = Remark(
+            SUCCESS, "automatic rebalancing is paused", "citus_rebalance_start() resumes it."
+        )
+        idle = [] if job else [Remark(WARNING, "no ongoing rebalance that can be stopped")]
+        return Result(remarks=[*idle, paused])
+
+    async def _rebalance(self, call: CallWanted) -> Result:
+        moves = await self._operations.run(call.role, await self._planner(call))
+        return Result(remarks=[Remark(SUCCESS, f"{len(moves)} moves are done")])
+
+    async def _plan(self, call: CallWanted) -> Result:
+        """List the copies that would be made, once for each table that has a shard in the group."""
+        choose, tables = await self._planner(call), await self._tables(call.database)
+        moves = choose(await self._survey.look())
+        sizes = {(table, group): size for table, group, size in await self._node.shard_sizes()}
+        return Result(
+            [
+                [
+                    str(table.oid),
+                    str(table.oid * SHARD_ID_FACTOR + _groups(table).index(move.group)),
+                    str(sizes.get((table.oid, move.group), 0)),
+                    *self._address(move.source),
+                    *self._address(move.target),
+                ]
+                for move in moves
+                for table in tables.values()
+                if move.copies_data and move.group in _groups(table)
+            ]
+        )
+
+    async def _planner(self, call: CallWanted) -> Callable[[ClusterState], list[Move]]:
+        """Return the function that plans by a call's arguments. Raises `UsageError`."""
+        given, tables = call.arguments, await self._tables(call.database)
+        threshold, most = float(given.get("threshold", THRESHOLD)), given.get("max_shard_moves")
+        if not 0 <= threshold <= 1 or int(most or 0) < 0:
+            raise UsageError("threshold must be from 0 to 1, and max_shard_moves 0 or more")
+        table = tables.get(int(given["relation"])) if "relation" in given else None
+        if "relation" in given and table is None:
+            raise Refused("the table is not distributed")
+        listed = given.get("excluded_shard_list", "").rpartition("=")[2].replace("{", "")
+        shards = [int(it) for it in listed.replace("}", "").split(",") if it not in ("", "NULL")]
+        excluded = {_group_of(shard, tables) for shard in shards}
+
+        def choose(cluster: ClusterState) -> list[Move]:
+            groups = frozenset(_groups(table) if table else cluster.placements) - excluded
+            rules = Rules(given.get("drain_only") != "t", threshold, groups=groups)
+            moves = [it for it in cluster.plan(rules) if it.group in groups]
+            kept = set(list(dict.fromkeys(it.group for it in moves))[: int(most) if most else None])
+            return [it for it in moves if it.group in kept]
+
+        return choose
+
+    async def _move(self, call: CallWanted) -> Result:
+        group = _group_of(int(call.arguments.get("shard_id", 0)), await self._tables(call.database))
+        await self._survey.membership.learn()
+        source, target = (self._node_of(call, f"{it}_node_") for it in ("source", "target"))
+
+        def choose(cluster: ClusterState) -> list[Move]:
+            if not {source, target} <= cluster.hosts.keys():
+                raise Refused("one of the nodes has been removed")
+            return single_move(cluster, group, source, target)
+
+        await self._operations.run(call.role, choose)
+        return Result()
+
+    async def _drain(self, call: CallWanted) -> Result:
+        membership = self._survey.membership
+        await membership.learn()
+        node, removes = self._node_of(call, "node"), call.function == "citus_remove_node"
+        name = membership.nodes.name_of(node)
+        if removes and name == membership.own.name and len(membership.nodes.live) > 1:
+            # A removed node has no quorum, so the statement could never complete.
+            raise Refused(
+                f"cannot remove {name} through a session on {name}",
+                hint="Connect to another node, and call citus_remove_node there.",
+            )
+        warnings = await self._operations.drain(name, call.role, removes=removes)
+        await self._operations.wait_for_drain(node, removes=removes)
+        return Result(remarks=[Remark(WARNING, warning) for warning in warnings])
+
+    async def _reload(self, _call: CallWanted) -> Result:
+        await self._survey.configured.read()
+        return Result([["t"]])
+
+    async def _alter_system(self, call: CallWanted) -> Result:
+        name, value = call.arguments.get("name"), call.arguments.get("value")
+        configured = self._survey.configured
+        entry = {
+            "role": call.role,
+            "login": "sql",
+            "from": "",
+            "node": self._survey.membership.own.name,
+            "act": call.function,
+            "detail": dict(call.arguments),
+        }
+        for _ in range(_TRIES):
+            known, version = await configured.read()
+            kept = {it: old for it, old in known.parameters.items() if name and it.lower() != name}
+            if name and value is not None:
+                kept[name] = value
+            check_parameters(kept)
+            rows = [replace(known, parameters=kept).write(version)]
+            with suppress(Conflict):
+                audited = await Journal(self._node, AUDIT).writes(entry)
+                await self._node.write_rows(SYSTEM_GROUP, rows + audited)
+                await configured.read()
+                return Result([])
+        raise Conflict("the configuration keeps changing", hint="Try again.")
+
+    async def _tables(self, database: str) -> dict[int, Table]:
+        """Return a database's distributed tables by OID."""
+        await self._node.barrier(ROWS_GROUP)
+        found = await self._node.distributed_tables()
+        tables = (Table.decode(encoded) for name, encoded in found if name == database)
+        return {table.oid: table for table in tables if table.sharding}
+
+    def _address(self, node: int) -> tuple[str | None, str | None]:
+        """Return the host and port of a node's SQL listener, if they are known."""
+        with suppress(KeyError, ValueError):
+            address = Address.parse(self._survey.membership.members[node].pg)
+            return address.host, str(address.port)
+        return None, None
+
+    def _node_of(self, call: CallWanted, prefix: str) -> int:
+        """Return the member that arguments name, by its id or by its SQL address."""
+        number, host, port = (call.arguments.get(prefix + it) for it in ("id", "name", "port"))
+        for member in self._survey.membership.nodes.live.values():
+            own_host, own_port = self._address(member.id)
+            hosts = {member.name, own_host, "localhost" if own_host in _LOOPBACK else member.name}
+            if number == str(member.id) or (port and port == own_port and host in hosts):
+                return member.id
+        named = f"with id {number}" if number else f'at "{host}:{port}"'
+        raise UsageError(f"node {named} does not exist", hint="See pg_dist_node.")
+
+
+def _check_choices(call: CallWanted) -> None:
+    for name, choices in _CHOICES.items():
+        if (value := call.arguments.get(name, choices[0])) not in choices:
+            hint = f"Its values are {', '.join(choices)}."
+            raise UsageError(f'invalid value for {name}: "{value}"', hint=hint)
+
+
+def _groups(table: Table) -> range:
+    assert table.sharding is not None, "only distributed tables are listed"
+    return range(table.sharding.first_set + 1, table.sharding.first_set + 1 + table.sharding.count)
+
+
+def _group_of(shard: int, tables: dict[int, Table]) -> int:
+    oid, index = divmod(shard, SHARD_ID_FACTOR)
+    if oid not in tables or index >= len(_groups(tables[oid])):
+        hint = "See pg_dist_shard. Reference tables are on every node, and do not move."
+        raise UsageError(f"no distributed table has shard {shard}", hint=hint)
+    return _groups(tables[oid])[index]

@@ -1,0 +1,185 @@
+"""Gathers what placement needs to know: the nodes' conditions, and the groups' members and sizes.
+
+The answers are this node's view. Conditions and members are up to half a second old.
+"""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+
+import trio
+
+from phantomdb.control.catalog.keys import DECISIONS, ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.roster import AWAY, Roster
+from phantomdb.control.cluster.journal import Journal
+from phantomdb.control.cluster.links import Links
+from phantomdb.control.cluster.membership import Membership
+from phantomdb.control.cluster.nodes import NodeEntry, NodeState
+from phantomdb.control.cluster.reports import Reports
+from phantomdb.control.sharding.jobs import ClusterState
+from phantomdb.control.sharding.placement import Condition, Host, Hosts
+from phantomdb.control.sharding.store import PlacementStore
+from phantomdb.core import Node, messages
+from phantomdb.core.profile import check_setting
+from phantomdb.core.rows import RowWrite
+
+REPAIR_AFTER = "phantom.repair_after"
+_REPAIR_AFTER_DEFAULT = "5min"
+#: How long a running job waits for an unavailable node before it plans without it.
+EXCUSED_S = 30.0
+
+
+class Survey:
+    """One node's view of the cluster, in the planner's terms."""
+
+    def __init__(
+        self,
+        node: Node,
+        membership: Membership,
+        reports: Reports,
+        roster: Roster,
+        configured: Configured,
+        *,
+        links: Links,
+    ) -> None:
+        self.node = node
+        self.store = PlacementStore(node)
+        self.membership = membership
+        self.reports = reports
+        self.configured = configured
+        self._roster = roster
+        self._links = links
+        #: When each unavailable node was first seen so.
+        self._unavailable_since: dict[int, float] = {}
+        #: The nodes that the store's rows name, and the version and end of those rows.
+        self._named: tuple[tuple[int, int], set[int]] = ((-1, 0), set())
+        #: The last result of `uneven_copies`, and what it was made from.
+        self._uneven: tuple[object, list[tuple[int, Sequence[int]]]] = (None, [])
+
+    def can_move_copies(self) -> bool:
+        """Whether every member's release can change a group's members."""
+        return self.membership.has_feature(messages.MEMBERS)
+
+    def leaders(self) -> dict[int, int]:
+        """Return the leader of each group that has a known one."""
+        return self.reports.leaders(self._links.connected)
+
+    def hosts(self) -> Hosts:
+        """Return the members, and every other node that a placement or groups 1 and 2 name."""
+        nodes = self.membership.nodes
+        live = nodes.live
+        first = (self.node.find_group(group) for group in (SYSTEM_GROUP, ROWS_GROUP))
+        listed = {node for group in first if group for node in group.committed.nodes}
+        hosts = {}
+        for node in sorted(live.keys() | self._named_nodes() | listed):
+            if node in live:
+                hosts[node] = self._host(live[node])
+            else:
+                # This node's list may not have a new member yet.
+                condition = Condition.REMOVED if nodes.is_removed(node) else Condition.JOINING
+                hosts[node] = Host(node, nodes.name_of(node), condition, is_reachable=False)
+        now, since = trio.current_time(), self._unavailable_since
+        self._unavailable_since = {
+            it.id: since.get(it.id, now)
+            for it in hosts.values()
+            if it.condition is Condition.UNAVAILABLE
+        }
+        return hosts
+
+    def _named_nodes(self) -> set[int]:
+        store = self.store
+        if store.placements and self._named[0] != (store.version, store.end):
+            named = {node for it in store.placements.values() for node in it.nodes}
+            if job := store.state.running:
+                named |= {node for it in job.tasks for node in (it.move.source, it.move.target)}
+            self._named = (store.version, store.end), named - {0}
+        return self._named[1]
+
+    def _host(self, entry: NodeEntry) -> Host:
+        seen = self._roster.member(entry.id)
+        is_reachable = seen.state not in AWAY
+        if entry.state == NodeState.DRAINING:
+            condition = Condition.DRAINING
+        elif not is_reachable and self._roster.away_s(entry.id) >= self.repair_after_s():
+            condition = Condition.LOST
+        elif entry.state == NodeState.JOINING:
+            condition = Condition.JOINING
+        else:
+            is_up = seen.state in ("running", "starting")
+            condition = Condition.UP if is_up else Condition.UNAVAILABLE
+        return Host(
+            entry.id, entry.name, condition, is_reachable, not seen.shuns_leading, entry.labels
+        )
+
+    def preferred_nodes(self) -> set[int]:
+        """Return the members in the preferred region; none if there is no such region."""
+        region, live = self.store.state.policy.prefer, self.membership.nodes.live
+        return {it.id for it in live.values() if region and it.labels.get("region") == region}
+
+    def repair_after_s(self) -> float:
+        """Return the value of `phantom.repair_after`."""
+        parameters = self.configured.known.parameters
+        given = [value for name, value in parameters.items() if name.lower() == REPAIR_AFTER]
+        return _seconds(given[-1] if given else _REPAIR_AFTER_DEFAULT)
+
+    def excused(self) -> frozenset[int]:
+        """Return the nodes that were unavailable at the last `hosts`, but not for long."""
+        now = trio.current_time()
+        return frozenset(
+            n for n, since in self._unavailable_since.items() if now < since + EXCUSED_S
+        )
+
+    async def look(self) -> ClusterState:
+        """Return the state with the latest rows. Raises as `Node.read_rows` does.
+
+        The store and the list of nodes match the result until the caller awaits something.
+        """
+        sizes: Counter[int] = Counter()
+        for _, group, size_bytes in await self.node.shard_sizes():
+            sizes[group] += size_bytes
+        await self.store.refresh()
+        await self.membership.read()
+        actual = {group: it.actual for group, it in self.reports.groups.items()}
+        return ClusterState(
+            self.node.now().isoformat(timespec="milliseconds"),
+            self.hosts(),
+            self.store.placements,
+            {group: it for group, it in actual.items() if it is not None},
+            dict(sizes),
+            self.excused(),
+            self.store.state.policy,
+        )
+
+    async def commit(
+        self, rows: Sequence[RowWrite], decision: Mapping[str, object] | None = None
+    ) -> None:
+        """Write rows and their decision, and read them back. Raises as `Node.write_rows` does."""
+        recorded = await Journal(self.node, DECISIONS).writes(decision) if decision else []
+        await self.node.write_rows(SYSTEM_GROUP, [*rows, *recorded])
+        await self.store.refresh()
+
+    def uneven_copies(self) -> list[tuple[int, Sequence[int]]]:
+        """Return the set and the holders of each shard group that is not on every node."""
+        everyone = sorted(self.node.members)
+        inputs = self.store.version, self.store.end, self.reports.version, everyone
+        if inputs != self._uneven[0]:
+            shards = (group for group in self.store.placements if group > ROWS_GROUP)
+            held = ((group - 1, self.holders(group)) for group in shards)
+            self._uneven = inputs, [it for it in held if it[1] != everyone]
+        return self._uneven[1]
+
+    def holders(self, group: int) -> Sequence[int]:
+        """Return the nodes with a complete copy of a group: reported, or else wanted."""
+        if group <= ROWS_GROUP:
+            return list(self.node.members)
+        reported, placement = self.reports.groups.get(group), self.store.placements.get(group)
+        if reported is None or reported.members is None:
+            return sorted(placement.nodes) if placement else list(self.node.members)
+        kept = set(placement.learners if placement else ()).intersection(reported.members.learners)
+        return sorted({*reported.members.voters, *kept})
+
+
+@lru_cache(maxsize=4)
+def _seconds(duration: str) -> float:
+    return int(check_setting(REPAIR_AFTER, duration)) / 1_000

@@ -1,0 +1,88 @@
+"""Changes the members of the groups that this node leads, until they match their placements.
+
+Each pass derives the next steps from the placements and the core's status, and remembers nothing.
+A refused step is tried again in a later pass. The placements are read again before any step, so a
+leader that was cut off does not undo a move.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+
+import trio
+
+from phantomdb.base.errors import Refused
+from phantomdb.control.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.cluster.reports import actual_of
+from phantomdb.control.sharding.placement import Condition, Hosts
+from phantomdb.control.sharding.steps import Action, Wanted, next_step
+from phantomdb.control.sharding.store import PlacementStore
+from phantomdb.core import GroupStatus, Node
+from phantomdb.core.status import Step
+
+#: The least time between two transfers of one group. Each attempt pauses the group's writes.
+TRANSFER_AGAIN_S = 2.0
+
+
+class Reconciler:
+    """Takes one step in each led group that differs from its placement."""
+
+    def __init__(self, node: Node, store: PlacementStore, hosts: Callable[[], Hosts]) -> None:
+        self._node = node
+        self._store = store
+        self._hosts = hosts
+        self._transferred_at: dict[int, float] = {}
+
+    async def step(self) -> bool:
+        """Return whether some group is still changing. Raises as `Node.read_rows` does."""
+        await self._node.look()
+        differing = self._differing()
+        if any(step for _, step in differing):
+            await self._store.refresh()
+            for group, step in self._differing():
+                if step is not None and group.can_change:
+                    await self._take(group, *step)
+        return bool(differing)
+
+    def _differing(self) -> list[tuple[GroupStatus, tuple[Action, int] | None]]:
+        hosts, found = self._hosts(), []
+        job = self._store.state.running
+        for group in self._node.status():
+            if group.leader != self._node.id or not (wanted := self._wanted(group, hosts)):
+                continue
+            actual = actual_of(group)
+            step = next_step(wanted, actual)
+            if step or wanted.voters != actual.voters or (job and group.id in job.previous):
+                found.append((group, step))
+        return found
+
+    def _wanted(self, group: GroupStatus, hosts: Hosts) -> Wanted | None:
+        placement = self._store.placements.get(group.id if group.id > ROWS_GROUP else SYSTEM_GROUP)
+        if placement is None:
+            return None
+        voters = frozenset(placement.voters)
+        if not placement.is_shard:
+            # A learner that this node has not heard of yet is a joiner, and stays.
+            known = hosts.keys() | set(group.committed.learners)
+            gone = {it.id for it in hosts.values() if it.condition is Condition.REMOVED}
+            return Wanted(voters, frozenset(known - gone - voters))
+        # Outside jobs, `leaders.py` moves leaders, with more patience.
+        job, leader = self._store.state.running, hosts[placement.leader]
+        is_due = job is not None and group.id in job.previous and leader.can_lead
+        return Wanted(voters, frozenset(placement.learners), leader.id if is_due else 0)
+
+    async def _take(self, group: GroupStatus, action: Action, node: int) -> None:
+        if action is Action.TRANSFER:
+            await self._transfer(group.id, node)
+            return
+        with suppress(Refused):
+            step = Step[action.name]
+            await self._node.change_members(group.id, group.committed.index, step, node)
+
+    async def _transfer(self, group: int, target: int) -> None:
+        now = trio.current_time()
+        is_recent = now < self._transferred_at.get(group, -TRANSFER_AGAIN_S) + TRANSFER_AGAIN_S
+        # A large transaction would have to start over.
+        if is_recent or self._node.stats()["open_intents"]:
+            return
+        if await self._node.leave(group, target):
+            self._transferred_at[group] = now

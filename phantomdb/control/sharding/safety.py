@@ -1,0 +1,75 @@
+"""Refuses a drain or removal that would lose a group's last copy or its quorum. Pure.
+
+These checks give operators a reason in advance. The core refuses an unsafe step regardless.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from phantomdb.base.errors import Refused
+from phantomdb.control.sharding.placement import Condition, Hosts, Placement, has_quorum
+from phantomdb.control.sharding.planner import Kind, Move, Rules, apply, awaited_hosts, plan
+from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy, Survive
+
+_START_THEM = "Start the unreachable nodes, or remove them first."
+
+
+class CannotLeave(Refused):
+    """The cluster still needs a node."""
+
+
+def check_drain(
+    node: int, hosts: Hosts, placements: Sequence[Placement], policy: Policy = DEFAULT_POLICY
+) -> list[str]:
+    """Raise `CannotLeave` unless all copies can leave a node now. Returns warnings."""
+    name = hosts[node].name
+    # Nodes without labels hold no copies under a policy, so they neither help nor excuse.
+    located = {
+        n: it for n, it in hosts.items() if policy.survive is Survive.NODE or policy.domain(it)
+    }
+    hosts = {**hosts, node: replace(hosts[node], condition=Condition.DRAINING)}
+    obstacles = policy.obstacles({n: hosts[n] for n in located})
+    if obstacles and not policy.obstacles(located):
+        hint = "Add a node first, or change the rules with `phantomdb region survive` or `prefer`."
+        raise CannotLeave(f"{name} cannot leave: without it, {obstacles[0]}", hint=hint)
+    moves: dict[int, list[Move]] = {}
+    for move in plan(hosts, placements, {}, Rules(balances=False), policy):
+        moves.setdefault(move.group, []).append(move)
+    fewest = 0
+    for before in (it for it in placements if node in it.nodes):
+        after = apply(before, moves.get(before.group, ()))
+        if node in after.nodes or not has_quorum(after.nodes, hosts):
+            raise _obstacle(node, hosts, before)
+        if any(move.kind is Kind.DROP for move in moves[before.group]):
+            fewest = min(fewest or len(after.nodes), len(after.nodes))
+    if not fewest:
+        return []
+    left = "one copy" if fewest == 1 else f"{fewest} copies"
+    return [f"no node is free to replace {name}, so some data will have only {left}"]
+
+
+def check_loss(node: int, hosts: Hosts, placements: Sequence[Placement]) -> None:
+    """Raise `CannotLeave` unless every group keeps a quorum when a node's copies vanish at once."""
+    hosts = {**hosts, node: replace(hosts[node], is_reachable=False)}
+    for placement in placements:
+        if node in placement.voters and not has_quorum(placement.voters, hosts):
+            raise _obstacle(node, hosts, placement)
+
+
+def _obstacle(node: int, hosts: Hosts, placement: Placement) -> CannotLeave:
+    host, rest = hosts[node], placement.nodes - {node}
+    what = f"group {placement.group}" if placement.is_shard else "the catalog"
+    cannot = f"{host.name} cannot leave"
+    if not rest and not host.is_reachable:
+        message = f"{cannot}: it is unreachable, and has the last copy of {what}"
+        return CannotLeave(message, hint=f"Start {host.name}, so that its copies can move.")
+    awaited = awaited_hosts(placement.nodes, hosts)
+    if awaited and has_quorum(placement.voters, hosts):
+        other = awaited[0]
+        message = f"{cannot}: its copy of {what} needs {other.name}, which is {other.condition}"
+        return CannotLeave(message, hint=f"Wait until {other.name} is up, or remove it first.")
+    if not any(not hosts[it].is_leaving for it in rest) and has_quorum(placement.voters, hosts):
+        message = f"{cannot}: it has the last copy of {what}, and no other node can take it"
+        return CannotLeave(message, hint="Add a node first.")
+    away = ", ".join(hosts[it].name for it in sorted(placement.nodes) if not hosts[it].is_reachable)
+    return CannotLeave(f"{cannot}: {what} would have no quorum without {away}", hint=_START_THEM)

@@ -1,0 +1,23 @@
+"""Control messages that make peers apply the newest catalog (`control.planning.session`)."""
+
+from phantomdb.core.messages import Message, message
+
+#: The feature of releases that read these messages (`FEATURES` in `rust_core/node/src/lib.rs`).
+CATALOG_BARRIERS = 16_777_216
+
+
+@message(tag=52)
+class CatalogWanted(Message):
+    """Requests a `CatalogApplied` once the receiver has applied all committed schema changes."""
+
+    token: int
+
+
+@message(tag=53)
+class CatalogApplied(Message):
+    """Answers the `CatalogWanted` with the same token."""
+
+    token: int
+
+
+CatalogMessage = CatalogWanted | CatalogApplied

@@ -1,0 +1,17 @@
+"""The admin API and metrics. The reactor owns the sockets, and answers health checks itself.
+
+```text
+dispatch  routes a request, authenticates it, and maps errors to responses
+calls     the arguments and results of route handlers
+login     authentication and access levels
+readers   which reads of data need an audit row
+patroni   Patroni's routes: the cluster, its history, switchovers, restarts
+config    /config
+records   the routes under /v1: decisions, audit, tokens
+shards    /v1/shards
+rebalancing  /v1/rebalance, and draining and removing nodes
+scaling   /v1/scale
+changes   the routes of the feed and of backups
+metrics   /metrics
+```
+"""

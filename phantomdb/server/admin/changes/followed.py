@@ -1,0 +1,137 @@
+"""The table that a name means in a window, and whether a reader's copy of it must be reset.
+
+A reader knows tables and columns by name, and resumes from a bare timestamp. The catalog's history
+shows what a name meant at that timestamp, so no state is needed. Changes continue a copy only if
+the names still mean the same objects, and every change of a row has left a version.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import cbor2
+
+from phantomdb.base.errors import by_sqlstate
+from phantomdb.control.catalog.descriptors import TABLE, Table
+from phantomdb.control.catalog.keys import FORMER_TABLES, ROWS_GROUP, TABLES
+from phantomdb.core import Node
+from phantomdb.core.changes import Changes, KeyRange
+
+#: The positions of the kind and the name in every descriptor.
+_KIND, _NAME = 5, 7
+_RESOLVE = "SELECT $1::text::regclass::oid::int8"
+_DATABASE = "SELECT oid::int8 FROM pg_database WHERE datname = current_database()"
+
+
+@dataclass(frozen=True, slots=True)
+class Followed:
+    """A table as of a window's end. `after` is `None` if all of its rows are sent."""
+
+    name: str
+    encoded: bytes
+    table: Table
+    #: The commit timestamp of its descriptor.
+    altered: int
+    after: int | None
+
+    @property
+    def qualified_name(self) -> str:
+        """Its name in the catalog, whatever the request has called it."""
+        return f"{self.table.schema}.{self.table.name}"
+
+    def shown(self) -> dict[str, object]:
+        """Return its description in a response."""
+        table = self.table
+        columns = [it for it in table.columns if not it.is_dropped]
+        return {
+            "name": self.name,
+            "oid": table.oid,
+            "columns": [[it.name, it.type_oid, it.typmod, it.not_null] for it in columns],
+            "numbers": list(_numbers(table).values()),
+            "key": [table.columns[number - 1].name for number in table.primary_key],
+            "reset": self.after is None,
+            "altered": str(self.altered),
+        }
+
+    def parts(self) -> list[KeyRange]:
+        """Return its keys in each shard."""
+        table = self.table
+        sharding = table.sharding
+        first, count = (sharding.first_set, sharding.count) if sharding else (table.colocation, 1)
+        return [KeyRange.of_relation(first + 1 + at, table.storage_id) for at in range(count)]
+
+
+async def resolve(node: Node, database: str, names: Sequence[str]) -> list[int]:
+    """Return the present OIDs of the database and of the tables."""
+    await node.barrier(ROWS_GROUP)
+    with await node.connect(database=database) as session:
+        results = await session.execute_many([(_DATABASE, ()), *((_RESOLVE, [it]) for it in names)])
+    return [result.rows[0][0] for result in results]
+
+
+async def follow(
+    changes: Changes,
+    names: Sequence[str],
+    oids: Sequence[int],
+    window: tuple[int | None, int],
+    *,
+    by_number: bool,
+) -> list[Followed]:
+    """Describe the tables that `resolve` has found. A reader `by_number` ignores column names."""
+    after, upto = window
+    if after is not None and await _was_renamed(changes, oids[0], after, upto):
+        after = None
+    tables = []
+    for name, oid in zip(names, oids[1:], strict=True):
+        found = await _descriptor(changes, oid, upto)
+        if found is None:
+            raise by_sqlstate("42P01", f'"{name}" is not a stored table at timestamp {upto}')
+        altered, encoded = found
+        if cbor2.loads(encoded)[_KIND] != TABLE:
+            raise by_sqlstate("42809", f'"{name}" is not a table')
+        table, start = Table.decode(encoded), after
+        if after is not None and altered > after:
+            old = await _descriptor(changes, oid, after)
+            if not (old and _is_continued(Table.decode(old[1]), table, by_number=by_number)):
+                start = None
+        tables.append(Followed(name, encoded, table, altered, start))
+    return tables
+
+
+async def find_renamed(changes: Changes, tables: Sequence[Followed], now: int) -> Followed | None:
+    """Return a table that has got its name only after the window's end."""
+    for followed in tables:
+        old, found = followed.table, await _descriptor(changes, followed.table.oid, now)
+        if found and found[0] != followed.altered and not _has_name_of(old, Table.decode(found[1])):
+            return followed
+    return None
+
+
+async def _descriptor(changes: Changes, oid: int, at: int) -> tuple[int, bytes] | None:
+    found = await changes.version_at(TABLES, oid, at)
+    return found or await changes.version_at(FORMER_TABLES, oid, at)
+
+
+async def _was_renamed(changes: Changes, database: int, after: int, upto: int) -> bool:
+    new = await changes.version_at(TABLES, database, upto)
+    if new is None or new[0] <= after:
+        return False
+    # The first database has no descriptor until it is altered.
+    old = await changes.row_at(TABLES, database, after)
+    return old is not None and cbor2.loads(old)[_NAME] != cbor2.loads(new[1])[_NAME]
+
+
+def _has_name_of(old: Table, new: Table) -> bool:
+    return (old.schema, old.name) == (new.schema, new.name)
+
+
+def _numbers(table: Table) -> dict[str, int]:
+    return {it.name: number for number, it in enumerate(table.columns, 1) if not it.is_dropped}
+
+
+def _is_continued(old: Table, new: Table, *, by_number: bool) -> bool:
+    has_filled_column = any(it.missing is not None for it in new.columns[len(old.columns) :])
+    storage = [(it.storage_id, it.sharding, it.primary_key) for it in (old, new)]
+    if storage[0] != storage[1] or has_filled_column or not _has_name_of(old, new):
+        return False
+    before = _numbers(old)
+    return by_number or all(before.get(name, it) == it for name, it in _numbers(new).items())

@@ -1,0 +1,92 @@
+"""The routes of backups: which key ranges to copy, and their stored bytes, a page per request.
+
+A *part* names a range as `group:resume:start:end`. Clients pass it on unread.
+"""
+
+import re
+from itertools import pairwise
+
+from phantomdb.base.errors import UsageError, by_sqlstate
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.sharding.placement import Condition
+from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.core.changes import Changes, KeyRange
+from phantomdb.server.admin.calls import Call, Response, taken
+from phantomdb.server.admin.changes.timestamps import now_from, timestamp, window
+
+#: The size of a page before compression.
+_PAGE_BYTES = 2 << 20
+#: A full backup copies a group in parts of about this size, up to a limit on their number.
+_PART_BYTES, _PARTS_MAX = 32 << 20, 64
+_PART = re.compile(r"([0-9]{1,9}):([0-9]{1,18}):((?:[0-9a-f]{2})+):((?:[0-9a-f]{2})+)")
+
+
+def _encode(keys: KeyRange) -> str:
+    return f"{keys.group}:{keys.resume}:{keys.start.hex()}:{keys.end.hex()}"
+
+
+async def _abandoned(survey: Survey) -> list[int]:
+    """Return the groups that no table uses, and that have lost their majority for good."""
+    hosts, dead = survey.hosts(), []
+    for placement in survey.store.placements.values():
+        kept = [it for it in placement.voters if hosts[it].condition is not Condition.REMOVED]
+        if 2 * len(kept) <= len(placement.voters) and placement.group not in survey.leaders():
+            dead.append(placement.group)
+    for _, encoded in await survey.node.distributed_tables() if dead else ():
+        if sharding := Table.decode(encoded).sharding:
+            dead = [it for it in dead if not 0 < it - sharding.first_set <= sharding.count]
+    return dead
+
+
+async def _audit(call: Call, after: int | None, upto: int) -> None:
+    """Audit each full backup, and each session that follows the changes."""
+    full = {"read": "full backup", "ts": str(upto)}
+    await call.audit_read(full if after is None else {"read": "backup of changes"})
+
+
+async def plan(call: Call) -> Response:
+    """Return the present moment, and the parts of a backup up to it.
+
+    With `from`, it is a backup of changes. `skipped` are the groups that its chain lacks.
+    """
+    body, survey = call.body("from", "skipped"), call.services.rebalancing.survey
+    after, changes = timestamp(body, "from"), Changes(survey.node.reactor)
+    upto, wall_us = await now_from(survey.node, after)
+    # Read after the timestamp was taken, so no group with older rows is missing.
+    await survey.store.refresh()
+    skipped = await _abandoned(survey)
+    inherited: list[object] = taken(body, "skipped", [])
+    if after is not None and (lost := [it for it in skipped if it not in inherited]):
+        raise by_sqlstate("72000", f"the last changes of group {lost[0]} were lost with its nodes")
+    await _audit(call, after, upto)  # The bounds of the parts are keys of rows.
+    parts, total_bytes = [], 0
+    for group in range(1, survey.store.end + 1):
+        if group in skipped:
+            continue
+        whole, splits = KeyRange.of_group(group), []
+        if after is None:
+            size_bytes = await changes.size_bytes(group, upto)
+            total_bytes += size_bytes
+            if size_bytes > _PART_BYTES:
+                pieces = min(size_bytes // _PART_BYTES + 1, _PARTS_MAX)
+                splits = await changes.split(group, upto, pieces)
+        bounds = pairwise([whole.start, *splits, whole.end])
+        parts += [_encode(KeyRange(group, start, end)) for start, end in bounds]
+    moment = {"to": str(upto), "time_us": wall_us}
+    return Response.of(moment | {"parts": parts, "bytes": total_bytes, "skipped": skipped})
+
+
+async def read_page(call: Call) -> Response:
+    """Return a part's first page. The header `phantom-next` names the rest of the part, if any."""
+    body, node = call.body("part", "from", "to"), call.services.node
+    part = _PART.fullmatch(taken(body, "part", ""))
+    if part is None or body.get("to") is None:
+        raise UsageError('"part" and "to" must come from /v1/backup/plan')
+    keys = KeyRange(int(part[1]), bytes.fromhex(part[3]), bytes.fromhex(part[4]), int(part[2]))
+    if keys.start >= keys.end:
+        raise UsageError('"part" ends before it begins')
+    after, upto = await window(node, body)
+    await _audit(call, after, upto)
+    page = await Changes(node.reactor).read(keys, after, upto, _PAGE_BYTES, for_text=False)
+    headers = (("phantom-next", _encode(page.rest)),) if page.rest else ()
+    return Response(200, page.versions, "application/octet-stream", headers)

@@ -1,0 +1,138 @@
+"""`POST /v1/changes`: the changes of tables in a window of time, as text, a page per request.
+
+The *parts* of a window are the shards of its tables, in order. A cursor names a part and a key in
+it, so any node can continue. Tables are read with their descriptors as of the window's end.
+"""
+
+import json
+import re
+from dataclasses import dataclass, replace
+from typing import Any
+from urllib.parse import parse_qs
+
+import trio
+
+from phantomdb.base.errors import Conflict, PhantomError, UsageError, by_sqlstate
+from phantomdb.core.changes import Changes, KeyRange
+from phantomdb.server.admin.calls import Call, Response, taken
+from phantomdb.server.admin.changes.followed import Followed, find_renamed, follow, resolve
+from phantomdb.server.admin.changes.timestamps import window
+
+#: The stored bytes of one part's page, and the text after which a response ends.
+_PAGE_BYTES, _RESPONSE_BYTES = 256 << 10, 1 << 20
+#: The most parts that are read at once.
+_WIDTH_MAX = 16
+_TABLES_MAX = 256
+
+
+@dataclass(slots=True)
+class _Reading:
+    """The parts of a window that remain to be read, each with its table's position."""
+
+    changes: Changes
+    database: int
+    tables: list[Followed]
+    upto: int
+    parts: list[tuple[int, KeyRange]]
+    done: int = 0
+
+    async def read(self, width: int) -> list[bytes]:
+        """Return the JSON of the next pages. More parts are read at once while they are small."""
+        pages: list[bytes] = []
+        while self.done < len(self.parts) and sum(map(len, pages)) < _RESPONSE_BYTES:
+            parts = self.parts[self.done : self.done + width]
+            width = min(2 * width, _WIDTH_MAX)
+            for (table, _), (text, rest) in zip(parts, await self._read_all(parts), strict=True):
+                if text:
+                    pages.append(b"[%d,%s]" % (table, text))
+                if rest is not None:
+                    self.parts[self.done] = (table, rest)
+                    return pages
+                self.done += 1
+                if sum(map(len, pages)) >= _RESPONSE_BYTES:
+                    break
+        return pages
+
+    async def _read_all(
+        self, parts: list[tuple[int, KeyRange]]
+    ) -> list[tuple[bytes, KeyRange | None]]:
+        results: list[tuple[bytes, KeyRange | None]] = [(b"", None)] * len(parts)
+        errors: list[PhantomError] = []
+
+        async def read(at: int, table: Followed, keys: KeyRange) -> None:
+            try:
+                page = await self.changes.read(
+                    keys, table.after, self.upto, _PAGE_BYTES, for_text=True
+                )
+                text = await self.changes.text(self.database, table.encoded, page)
+                results[at] = text, page.rest
+            except PhantomError as error:
+                errors.append(error)
+
+        async with trio.open_nursery() as nursery:
+            for at, (table, keys) in enumerate(parts):
+                nursery.start_soon(read, at, self.tables[table], keys)
+        if errors:
+            raise errors[0]
+        return results
+
+    def cursor(self, oids: list[int]) -> str | None:
+        if self.done == len(self.parts):
+            return None
+        _, keys = self.parts[self.done]
+        return f"{','.join(map(str, oids))}:{self.done}:{keys.resume}:{keys.start.hex()}"
+
+    def seek(self, part: int, resume: int, start: bytes) -> None:
+        if part >= len(self.parts) or start[:8] != self.parts[part][1].start:
+            raise UsageError('"cursor" is not one of this window')
+        table, keys = self.parts[part]
+        self.done, self.parts[part] = part, (table, replace(keys, start=start, resume=resume))
+
+
+def _names(body: dict[str, object]) -> list[str]:
+    names: list[Any] = taken(body, "tables", [])
+    if not 0 < len(names) <= _TABLES_MAX or not all(isinstance(it, str) for it in names):
+        raise UsageError(f'"tables" must be a list of 1 to {_TABLES_MAX} names')
+    return names
+
+
+async def read_changes(call: Call) -> Response:
+    """Return a window's tables, its next changes, and the cursor for the rest."""
+    body, node = call.body("database", "tables", "from", "to", "cursor"), call.services.node
+    names, cursor = _names(body), taken(body, "cursor", "")
+    pattern = r"([0-9]{1,9}(?:,[0-9]{1,9})*):([0-9]{1,9}):([0-9]{1,18}):((?:[0-9a-f]{2})+)"
+    position = re.fullmatch(pattern, cursor)
+    if cursor and not (position and position[1].count(",") == len(names) and body.get("to")):
+        raise UsageError('"cursor" is not one of this window')
+    after, upto = await window(node, body)
+    if position:
+        oids = [int(oid) for oid in position[1].split(",")]
+    else:
+        oids = await resolve(node, taken(body, "database", ""), names)
+    changes = Changes(node.reactor)
+    # It is in the query, which earlier releases ignore. They refuse unknown keys of the body.
+    by_number = parse_qs(call.request.query).get("columns") == ["numbered"]
+    tables = await follow(changes, names, oids, (after, upto), by_number=by_number)
+    if not position and (renamed := await find_renamed(changes, tables, node.hlc())):
+        message = f'table "{renamed.name}" had another name at timestamp {upto}'
+        if body.get("to") is None:
+            raise Conflict(message)
+        if after is not None:
+            raise by_sqlstate("42P01", message)
+    # A cursor carries OIDs, so the names in the request prove nothing.
+    read = {str(it.table.oid): it.qualified_name for it in tables}
+    await call.audit_read({"read": "feed", "database": oids[0], "tables": read})
+    parts = [(at, keys) for at, table in enumerate(tables) for keys in table.parts()]
+    reading = _Reading(changes, oids[0], tables, upto, parts)
+    if position:
+        reading.seek(int(position[2]), int(position[3]), bytes.fromhex(position[4]))
+    pages = await reading.read(1 if position or after is None else _WIDTH_MAX)
+    head = {
+        "to": str(upto),
+        "tables": [it.shown() for it in tables],
+        "cursor": reading.cursor(oids),
+    }
+    # The pages are JSON already, and too large to parse here.
+    return Response(
+        200, b'%s, "pages": [%s]}\n' % (json.dumps(head)[:-1].encode(), b",".join(pages))
+    )

@@ -1,0 +1,176 @@
+"""The console's pages, and the facts that each one loads for its template."""
+
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.control.cluster.availability.roster import AWAY
+from phantomdb.server.console import charts, queries, rendering, shard_map, surfaces
+from phantomdb.server.console.problems import Advisor, Problem, worst_first
+from phantomdb.server.console.sources import FIRST_DATABASE, Json, Missing, Sources, attempt, gather
+
+#: The admin routes whose problems every page shows.
+_STATUS: dict[str, tuple[str, Callable[[Advisor, Any], Iterator[Problem]]]] = {
+    "rebalance": ("/v1/rebalance", Advisor.of_rebalancing),
+    "policies": ("/v1/scale/policies", Advisor.of_policies),
+    "holds": ("/v1/holds", Advisor.of_holds),
+    "regions": ("/v1/regions", Advisor.of_regions),
+}
+_RECENT_DECISIONS = 8
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """A page. `load` returns its facts; those under the key `problems` join the cluster's."""
+
+    title: str
+    template: str
+    load: Callable[[Sources, Advisor], Awaitable[Json]]
+    refresh_s: int = 2
+
+    async def values(self, sources: Sources) -> Json:
+        """Return all that the page's template needs."""
+        cluster, advisor = sources.cluster, Advisor(sources.cluster)
+        reads = {name: partial(sources.route, path) for name, (path, _) in _STATUS.items()}
+        status = await gather(reads) | await self.load(sources, advisor)
+
+        def problems() -> Iterator[Problem]:
+            yield from advisor.of_cluster()
+            for name, (_, find) in _STATUS.items():
+                yield from find(advisor, status[name]) if status[name] else ()
+            yield from advisor.of_cache(sources.cache_stats)
+            yield from status.get("problems", ())
+
+        return status | {
+            "title": self.title,
+            "refresh_s": self.refresh_s,
+            "pages": {name: page.title for name, page in PAGES.items()},
+            "page": next(name for name, page in PAGES.items() if page is self),
+            "now": sources.node.now(),
+            "role": sources.role,
+            "cluster": cluster,
+            "own": cluster["answered_by"],
+            "rows_max": queries.ROWS_MAX,
+            "problems": worst_first(problems()),
+        }
+
+
+def _shares(sources: Sources) -> Json:
+    """Return how many shard groups each node has a copy of, and leads."""
+    shards = [it for it in sources.groups() if it.id > ROWS_GROUP]
+    return {
+        "shard_groups": shards,
+        "copies": Counter(node for it in shards for node in it.holders),
+        "leads": Counter(it.leader for it in shards),
+    }
+
+
+async def _overview(sources: Sources, _: Advisor) -> Json:
+    decisions = partial(sources.route, "/v1/decisions", f"limit={_RECENT_DECISIONS}")
+    return _shares(sources) | {
+        "decisions": await attempt(decisions),
+        "charts": charts.overview(sources.samples()),
+        "stats": sources.stats,
+        "job": sources.job(),
+    }
+
+
+async def _nodes(sources: Sources, _: Advisor) -> Json:
+    return _shares(sources)
+
+
+async def _shards(sources: Sources, _: Advisor) -> Json:
+    placed = await attempt(sources.placed_tables)
+    tables = {
+        it.name if it.database == FIRST_DATABASE else f"{it.name} ({it.database})": it.groups
+        for it in ([] if isinstance(placed, Missing) else placed)
+        if it.column
+    }
+    is_up = {it["name"]: it["state"] not in AWAY for it in sources.cluster["members"]}
+    job, parts = sources.job(), shard_map.paged(sources.groups(), len(is_up))
+    moves = job["moves"] if job and job["state"] == "running" else []
+    numbers = {str(at): at for at in range(1, len(parts) + 1)}
+    part = numbers.get(sources.parameters.get("part", ""), 1)
+    blocks = [shard_map.block(it, is_up, moves, tables) for it in parts[part - 1]]
+    return _shares(sources) | {"blocks": blocks, "job": job, "part": part, "parts": len(parts)}
+
+
+async def _in_database(
+    sources: Sources, read: Callable[[Sources, str], Awaitable[Any]]
+) -> tuple[Json, Any]:
+    """Return the choice of databases, and a fact of the chosen one."""
+    names = await attempt(partial(queries.databases, sources))
+    if isinstance(names, Missing) or not names:
+        return {"databases": [], "database": FIRST_DATABASE}, names
+    wanted = (sources.parameters.get("database", ""), FIRST_DATABASE, names[0])
+    chosen = next(it for it in wanted if it in names)
+    return {"databases": names, "database": chosen}, await attempt(partial(read, sources, chosen))
+
+
+async def _tables(sources: Sources, _: Advisor) -> Json:
+    choice, tables = await _in_database(sources, queries.tables)
+    known = await attempt(sources.placed_tables) if isinstance(tables, Missing) else []
+    return choice | {"tables": tables, "known": known}
+
+
+async def _statements(sources: Sources, advisor: Advisor) -> Json:
+    reads = {"sessions": queries.sessions, "locks": queries.locks}
+    found = await gather({name: partial(read, sources) for name, read in reads.items()})
+    return found | {
+        "stats": sources.stats,
+        "problems": advisor.of_activity(found["sessions"] or []),
+    }
+
+
+async def _balancing(sources: Sources, _: Advisor) -> Json:
+    reads = {
+        "plan": partial(sources.route, "/v1/scale/plan"),
+        "decisions": partial(sources.route, "/v1/decisions"),
+    }
+    return await gather(reads) | {"job": sources.job()}
+
+
+async def _sagas(sources: Sources, advisor: Advisor) -> Json:
+    choice, sagas = await _in_database(sources, queries.sagas)
+    role = sources.role.replace('"', '""')
+    grant = f'GRANT USAGE ON SCHEMA phantom_saga TO "{role}"; '
+    grant += f'GRANT SELECT ON phantom_saga.saga TO "{role}"'
+    return choice | {
+        "sagas": sagas,
+        "grant": advisor.psql(grant, choice["database"]),
+        "problems": advisor.of_sagas(sagas["open"] if sagas else [], choice["database"]),
+    }
+
+
+async def _search(sources: Sources, advisor: Advisor) -> Json:
+    reads = {"indexes": surfaces.indexes, "cache": surfaces.cache}
+    found = await gather({name: partial(read, sources) for name, read in reads.items()})
+    problems = advisor.of_indexes(found["indexes"] or [])
+    return found | {"counts": sources.cache_stats, "problems": problems}
+
+
+async def _backups(_sources: Sources, _: Advisor) -> Json:
+    return {}
+
+
+#: By their paths below `/ui`. Pages that scan tables refresh less often.
+PAGES = {
+    "": Page("Overview", "overview", _overview),
+    "nodes": Page("Nodes", "nodes", _nodes),
+    "shards": Page("Shards", "shards", _shards),
+    "tables": Page("Tables", "tables", _tables, refresh_s=10),
+    "statements": Page("Statements and locks", "statements", _statements),
+    "balancing": Page("Balancing and scaling", "balancing", _balancing),
+    "sagas": Page("Sagas", "sagas", _sagas, refresh_s=10),
+    "search": Page("Search and cache", "search", _search, refresh_s=10),
+    "backups": Page("Backups and regions", "backups", _backups),
+}
+
+
+async def render(sources: Sources) -> bytes:
+    """Return the page that was requested."""
+    page = PAGES[sources.page]
+    return rendering.render(page.template, await page.values(sources))

@@ -1,0 +1,156 @@
+"""Reads the facts of one request, in the serving process.
+
+- Facts of the admin API come from its own handlers, which require their usual role.
+- SQL runs as the caller, so it shows what that role could query anyway.
+- A fact that fails or is late becomes `Missing`, and the rest of the page is still shown.
+"""
+
+import json
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any, TypeVar, cast
+from urllib.parse import parse_qsl
+
+import trio
+
+from phantomdb.base.errors import NoLeader, PhantomError
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.core import Node
+from phantomdb.core.sql import Parameter
+from phantomdb.server.admin.login import require_connect
+from phantomdb.server.console.samples import Sample
+from phantomdb.server.console.shard_map import Group
+from phantomdb.server.search.shards.topology import Topology
+
+_T = TypeVar("_T")
+Json = dict[str, Any]
+
+#: The time limit of one fact.
+FACT_S = 3.0
+FIRST_DATABASE = "postgres"
+NEEDS_QUORUM = "this needs a majority of the nodes"
+APPLICATION = "phantomdb console"
+_SETTINGS = (
+    "SET search_path = pg_catalog",
+    f"SET application_name = '{APPLICATION}'",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Missing:
+    """A fact that could not be read. It is false."""
+
+    why: str
+
+    def __bool__(self) -> bool:
+        return False
+
+
+@dataclass(frozen=True, slots=True)
+class Placed:
+    """A distributed or reference table. `column` is `None` for a reference table."""
+
+    database: str
+    oid: int
+    name: str
+    column: str | None
+    groups: range
+
+
+async def attempt(read: Callable[[], Awaitable[_T]]) -> _T | Missing:
+    """Return a fact, or why it is missing."""
+    with trio.move_on_after(FACT_S):
+        try:
+            return await read()
+        except PhantomError as error:
+            return Missing(error.message)
+    return Missing(f"there was no answer within {FACT_S:g} s")
+
+
+async def gather(reads: Mapping[str, Callable[[], Awaitable[Any]]]) -> Json:
+    """Attempt several facts at once, and return them by name."""
+    found = {}
+
+    async def read(name: str) -> None:
+        found[name] = await attempt(reads[name])
+
+    async with trio.open_nursery() as nursery:
+        for name in reads:
+            nursery.start_soon(read, name)
+    return found
+
+
+class Sources:
+    """The facts, as one caller may see them. Methods that wait raise `PhantomError`."""
+
+    def __init__(
+        self,
+        visit: Mapping[str, Any],
+        node: Node,
+        topology: Topology,
+        route: Callable[[str, str], Awaitable[bytes]],
+    ) -> None:
+        """`visit` and `route` come from `service`, in the control plane."""
+        self._visit = visit
+        self._route = route
+        self.node = node
+        self.topology = topology
+        self.page: str = visit["page"]
+        self.role: str = visit["role"]
+        self.parameters = dict(parse_qsl(visit["query"]))
+        #: The body of `/cluster`.
+        self.cluster: Json = json.loads(visit["cluster"])
+        #: The counts of the Redis listener; none if the node has no such listener.
+        self.cache_stats: dict[str, int] = visit["cache_stats"]
+        self.stats: dict[str, int] = visit["stats"]
+
+    def require_quorum(self) -> None:
+        """Raise `NoLeader` at once, instead of waiting for the system group or the catalog."""
+        if not self._visit["has_quorum"]:
+            raise NoLeader(NEEDS_QUORUM)
+
+    async def route(self, path: str, query: str = "") -> Any:
+        """Return the JSON of an admin route."""
+        return json.loads(await self._route(path, query))
+
+    async def rows(self, text: str, *parameters: Parameter, database: str = "") -> list[Json]:
+        """Return the rows of a query, each by column name."""
+        self.require_quorum()
+        role = "" if self._visit["is_trusted"] else self.role
+        if not self._visit["is_superuser"]:
+            await require_connect(self.node, role, database)
+        with await self.node.connect(role, FACT_S, database=database) as session:
+            await session.execute_many([(it, ()) for it in _SETTINGS])
+            result = await session.execute(text, *parameters)
+        return [dict(zip(result.columns, row, strict=True)) for row in result.rows]
+
+    def job(self) -> Json | None:
+        """Return the running or last job as this node last read it, which needs no quorum."""
+        return cast("Json | None", self._visit["job"])
+
+    def samples(self) -> list[Sample]:
+        """Return the node's recent samples."""
+        return [Sample(*it) for it in self._visit["samples"]]
+
+    def groups(self) -> Sequence[Group]:
+        """Return all groups, with their leaders and the nodes that have copies."""
+        placed = self._visit["placed"]
+        return [
+            Group(it["id"], placed[it["id"]][0], it["leader"], placed[it["id"]][1])
+            for it in self.cluster["groups"]
+        ]
+
+    async def placed_tables(self) -> list[Placed]:
+        """Return the distributed and reference tables in this node's catalog."""
+        return [_placed(*it) for it in await self.node.distributed_tables()]
+
+
+@lru_cache(maxsize=4_096)
+def _placed(database: str, descriptor: bytes) -> Placed:
+    table = Table.decode(descriptor)
+    sharding = table.sharding
+    first, count = (sharding.first_set, sharding.count) if sharding else (table.colocation, 1)
+    name = table.name if table.schema == "public" else f"{table.schema}.{table.name}"
+    column = table.columns[sharding.column - 1].name if sharding else None
+    return Placed(database, table.oid, name, column, range(first + 1, first + 1 + count))

@@ -1,0 +1,324 @@
+"""Starts a node from its settings, runs it, and stops it on a signal.
+
+The order is: the reactor with the peer and admin listeners, cluster formation, the core, the links,
+the leaders, the client listeners, and the ready line. All sockets are bound first, so that a port
+in use is reported before the data directory is touched. SQL clients get 57P03 until the ready
+line.
+"""
+
+import json
+import logging
+import math
+from collections.abc import Awaitable, Callable
+from dataclasses import asdict
+from datetime import datetime
+from functools import partial
+
+import trio
+
+from phantomdb.base.settings import NodeSettings, Slots
+from phantomdb.base.world import Address, Request, World
+from phantomdb.control.cluster.dialling import Dialler
+from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.greetings import Greetings, MemberServices
+from phantomdb.control.cluster.joining.admission import Admission
+from phantomdb.control.cluster.joining.directory import Joining
+from phantomdb.control.cluster.joining.discovery import Discovery, lan_names
+from phantomdb.control.cluster.membership import Member, Membership
+from phantomdb.control.cluster.reports import REPORT_S
+from phantomdb.core import Node, Reactor
+from phantomdb.core.events import Event, FirstHeard, HttpRequest
+from phantomdb.server.admin.calls import Services
+from phantomdb.server.admin.dispatch import AdminApi
+from phantomdb.server.console.service import Console, NodeFacts
+from phantomdb.server.node.events import ListenerEvents
+from phantomdb.server.node.health import NodeHealth, Starting
+from phantomdb.server.node.listeners.addresses import advertised, check_reachable, is_any
+from phantomdb.server.node.listeners.certificates import Certificates
+from phantomdb.server.node.listeners.listening import Listeners, check_descriptors
+from phantomdb.server.node.parts import Parts
+from phantomdb.server.node.serving.supervisor import Listening
+from phantomdb.server.node.stopping import Stopping
+
+logger = logging.getLogger("phantomdb.node.launch")
+
+#: How often a starting node extends systemd's timeout, and by how much.
+EXTEND_EVERY_S, EXTENSION_S = 5.0, 60.0
+#: The extension for recovery, which blocks the control plane, so that it cannot be renewed.
+RECOVERY_S = 3_600.0
+
+
+def _reachable(bound: Address, pg: Address) -> str:
+    """Return a listener's address for clients. A wildcard host becomes that of `pg`."""
+    return str(Address(pg.host, bound.port) if is_any(bound.host) else bound)
+
+
+class Launcher:
+    """Starts one node, runs it, stops it."""
+
+    def __init__(
+        self, settings: NodeSettings, world: World, *, cores: int, descriptors: int
+    ) -> None:
+        self._settings = settings
+        self._world = world
+        self._cores = cores
+        self._descriptors = descriptors
+        self._slots = Slots.of(descriptors)
+        self._stopping = Stopping(settings.limits)
+        self._console = Console()
+        self._joining: Joining | None = None
+        self._node: Node | None = None
+        self._parts: Parts | None = None
+        self._backlog: list[Event] = []
+        self._is_serving = False
+        self._health: Starting | NodeHealth
+        self._certificates: Certificates
+        self._reactor: Reactor
+        #: The time of a scheduled restart, if any.
+        self.restarts_at: datetime | None = None
+        self.restart_grace_s: float | None = None
+        self._extended_at = -math.inf
+        #: Whether to execute the process again once `run` has returned.
+        self.restarts = False
+
+    def stop(self, *, grace_s: float | None = None, restarts: bool = False) -> None:
+        """Begin a graceful shutdown. A restart never overrides a request to stop for good."""
+        self.restarts = restarts and (self.restarts or not self._stopping.begun.is_set())
+        self._stopping.begin(grace_s)
+
+    def reload(self) -> None:
+        """Reload the certificates, which are all that can change while the node runs."""
+        logger.info("reload requested: checking the certificates; other settings need a restart")
+        self._certificates.renew(self._reactor)
+
+    async def run(self, say_ready: Callable[[str], None]) -> None:
+        """Run until a signal or an operator ends it; `say_ready` is called with the ready line."""
+        settings = self._settings
+        check_reachable(settings)
+        check_descriptors(self._descriptors)
+        self._certificates = Certificates(settings)
+        listeners = Listeners.open(settings, self._world)
+        try:
+            await self._run(listeners, say_ready)
+        finally:
+            listeners.close()
+
+    async def _run(self, listeners: Listeners, say_ready: Callable[[str], None]) -> None:
+        reactor = self._reactor = Reactor.start(
+            self._world,
+            self._settings.limits,
+            self._slots,
+            self._certificates.security,
+            doors=[[listener.detach() for listener in kind] for kind in listeners.by_kind],
+        )
+        try:
+            with self._world.on_terminate() as terminated, self._world.on_request() as asked:
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(self._stop_on, terminated, reactor, nursery.cancel_scope)
+                    nursery.start_soon(self._on_requests, asked)
+                    nursery.start_soon(self._certificates.watch, reactor)
+                    await self._start(nursery, listeners, reactor, say_ready)
+        finally:
+            reactor.stop(self._stopping.patience_s())
+            if self._node is not None:
+                logger.info("stopped")
+
+    async def _start(
+        self,
+        nursery: trio.Nursery,
+        listeners: Listeners,
+        reactor: Reactor,
+        say_ready: Callable[[str], None],
+    ) -> None:
+        settings, world = self._settings, self._world
+        own = self._own(listeners)
+        dialler = Dialler(reactor, world.network)
+        bound = listeners.peers[0].address
+        discovery = Discovery(world.network, settings.join, settings.discovery, bound)
+        joining = self._joining = Joining(
+            settings, world.random, lambda: self._open_core(reactor), dialler.ask, discovery
+        )
+        self._health = Starting(
+            own.name, own.pg, own.admin, settings.network, missing=lambda: joining.missing
+        )
+        greetings = Greetings(reactor, joining.answer)
+        admin = AdminApi(reactor, nursery, lambda: self._health, self)
+        admin.console = self._console.answer
+        listener_events = ListenerEvents(listeners, greetings, self._stopping, admin)
+        reactor.on_event = listener_events.take
+        nursery.start_soon(reactor.run)
+        nursery.start_soon(self._keep_telling)
+
+        node = await joining.join(own)
+        self._node = node
+        node.resp.has_shortcut = settings.resp_shortcut
+        read_port = listeners.readers[0].address.port if listeners.readers else 0
+        parts = self._parts = Parts(
+            node,
+            reactor,
+            world,
+            settings,
+            own=own,
+            read_port=read_port,
+            listening=Listening(
+                settings.name,
+                listeners.resp[0].address.port if listeners.resp else 0,
+                _reachable(listeners.search[0].address, own.pg) if listeners.search else "",
+            ),
+            stopping=self._stopping,
+        )
+        self._health = parts.health
+        self._certificates.check_member(parts.membership.own.name)
+        parts.membership.check_not_removed()
+        self._open_admin(admin, parts, nursery)
+        reactor.on_event = parts.events(listener_events, nursery).take
+        for event in self._backlog:
+            reactor.on_event(event)
+        admission = Admission(node, parts.membership, parts.roster, lan_names(settings.discovery))
+        greetings.services = MemberServices(parts.links, parts.membership, admission, nursery)
+        nursery.start_soon(self._stop_when_removed, parts.membership)
+        nursery.start_soon(discovery.announce)
+        await parts.start(nursery)
+        if self._stopping.begun.is_set():
+            return
+        self._is_serving = True
+        reactor.open_clients()
+        self._tell()
+        self._say(parts.membership.own, listeners, say_ready)
+
+    def _open_admin(self, admin: AdminApi, parts: Parts, nursery: trio.Nursery) -> None:
+        """Give the admin API and the console the services of the open node."""
+        services = admin.services = Services(
+            parts.node,
+            parts.configured,
+            parts.switcher,
+            self,
+            self._world.random,
+            parts.shards.operations,
+            parts.scaling,
+        )
+        serving = parts.serving
+        admin.refresh_metrics = serving.refresh_stats
+        facts = NodeFacts(
+            services, parts.health, serving.refresh_stats, serving.cache_stats, serving.page
+        )
+        nursery.start_soon(self._console.run, facts)
+
+    def _own(self, listeners: Listeners) -> Self:
+        """Return this node's name and advertised addresses."""
+        settings, network = self._settings, self._world.network
+
+        def told(bound: Address, advertise: Address | None) -> Address:
+            return advertised(bound, advertise, settings.join, network.is_own, network.host_name)
+
+        return Self(
+            b"",
+            settings.name,
+            told(listeners.peers[0].address, settings.advertise_peer),
+            told(listeners.clients[0].address, settings.advertise_pg),
+            told(listeners.admin.address, settings.advertise_admin),
+        )
+
+    def _open_core(self, reactor: Reactor) -> Node:
+        """Open the data directory. The core's events wait in the backlog until `Parts` exists."""
+        settings = self._settings
+        self._world.extend_start(RECOVERY_S, "opening the data directory")
+        node = Node.open(
+            settings.directory,
+            reactor,
+            self._world,
+            memory_bytes=settings.memory_bytes,
+            sql_memory_bytes=settings.sql_memory_bytes,
+            cores=self._cores,
+            sessions_max=self._slots.sessions(settings.limits),
+            slow_statement_ms=settings.slow_statement_ms,
+            log_bytes=settings.log_bytes,
+            network=settings.network,
+        )
+        on_listener_event = reactor.on_event
+
+        def on_event(event: Event) -> None:
+            if isinstance(event, FirstHeard | HttpRequest):
+                on_listener_event(event)
+            else:
+                self._backlog.append(event)
+
+        reactor.on_event = on_event
+        return node
+
+    async def _stop_when_removed(self, membership: Membership) -> None:
+        """Shut down gracefully on removal. A node that does not serve yet fails to start."""
+        await membership.wait_for_removal()
+        if not self._is_serving:
+            membership.check_not_removed()
+        logger.warning("this node was removed from the cluster, and stops")
+        self.stop()
+
+    async def _keep_telling(self) -> None:
+        while True:
+            self._tell()
+            await trio.sleep(REPORT_S)
+
+    def _tell(self) -> None:
+        """Publish this node's current state to the reactor and to the other nodes."""
+        phase = "serving" if self._is_serving else "starting"
+        phase = "stopping" if self._stopping.begun.is_set() else phase
+        if parts := self._parts:
+            parts.roster.tell(phase)
+            parts.roster.note_absences()
+            parts.event_history.look()
+            self._stopping.watch(parts.node)
+            is_due = self.restarts_at is not None and self.restarts_at <= parts.node.now()
+            if is_due and phase == "serving" and not parts.configured.known.is_paused:
+                self.stop(grace_s=self.restart_grace_s, restarts=True)
+        profile = self._health.profile(phase)
+        self._reactor.describe(profile)
+        if phase == "starting" and trio.current_time() >= self._extended_at + EXTEND_EVERY_S:
+            self._extended_at = trio.current_time()
+            self._world.extend_start(EXTENSION_S, json.loads(profile.why or '"starting"'))
+
+    def _say(self, own: Member, listeners: Listeners, say_ready: Callable[[str], None]) -> None:
+        sessions = self._slots.sessions(self._settings.limits)
+        logger.info("serving at most %d sessions", sessions)
+        ready = {"node": own.name, "pg": own.pg, "peer": own.peer, "admin": own.admin}
+        for name, optional in (("resp", listeners.resp), ("search", listeners.search)):
+            for listener in optional:
+                ready[name] = _reachable(listener.address, Address.parse(own.pg))
+        try:
+            say_ready(json.dumps(ready))
+        except OSError as error:
+            logger.warning("cannot write the ready line: %s", error.strerror)
+
+    async def _on_requests(self, asked: Callable[[], Awaitable[Request]]) -> None:
+        """Handle SIGHUP and SIGUSR1 until cancelled."""
+        while True:
+            if await asked() is Request.RELOAD:
+                self.reload()
+            elif self._node is None:
+                missing = self._joining.missing if self._joining else {}
+                logger.info("status report: not formed yet; missing %s", missing)
+            else:
+                groups = [asdict(group) for group in self._node.status()]
+                report = {"groups": groups, "counts": self._node.stats()}
+                logger.info("status report: %s", json.dumps(report))
+
+    async def _stop_on(
+        self,
+        terminated: Callable[[], Awaitable[None]],
+        reactor: Reactor,
+        scope: trio.CancelScope,
+    ) -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._hear_of_end, terminated)
+            await self._stopping.begun.wait()
+            nursery.cancel_scope.cancel()
+        logger.info("shutdown requested")
+        self._tell()
+        links = self._parts.links if self._parts else None
+        skip = partial(self._hear_of_end, terminated)
+        await self._stopping.run(reactor, self._node, links, skip=skip)
+        scope.cancel()
+
+    async def _hear_of_end(self, terminated: Callable[[], Awaitable[None]]) -> None:
+        await terminated()
+        self.stop()

@@ -1,0 +1,227 @@
+"""What a node has once its core is open: each service, made with those that it needs."""
+
+from functools import partial
+from importlib.metadata import version
+
+import trio
+
+from phantomdb.base.settings import NodeSettings
+from phantomdb.base.world import World
+from phantomdb.control.cluster.availability.configuration import Configured
+from phantomdb.control.cluster.availability.event_history import EventHistory
+from phantomdb.control.cluster.availability.roster import Roster
+from phantomdb.control.cluster.availability.switchover import Switcher
+from phantomdb.control.cluster.control import Control
+from phantomdb.control.cluster.dialling import Dialler
+from phantomdb.control.cluster.disks import Disks
+from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.links import Links, Where
+from phantomdb.control.cluster.membership import Membership
+from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
+from phantomdb.control.cluster.reports import Reports
+from phantomdb.control.consensus.elections import ElectionController
+from phantomdb.control.consensus.snapshots import Snapshots
+from phantomdb.control.planning.session.decisions import Decisions
+from phantomdb.control.planning.session.prefixes import PrefixBarrier
+from phantomdb.control.scaling.monitor import Monitor
+from phantomdb.control.scaling.operations import Operations as ScalingOperations
+from phantomdb.control.sharding.rebalancing.functions import ClusterFunctions
+from phantomdb.control.sharding.rebalancing.primary import PrimaryRegion
+from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.control.transactions.service import TransactionService
+from phantomdb.core import Node, Reactor
+from phantomdb.core.events import LinkDown, LinkUp
+from phantomdb.core.messages import NodeReport
+from phantomdb.core.messages.catalog import CATALOG_BARRIERS
+from phantomdb.core.messages.search import SEARCH
+from phantomdb.server.node.arrival import Arrival
+from phantomdb.server.node.events import Events, ListenerEvents
+from phantomdb.server.node.health import NodeHealth
+from phantomdb.server.node.housekeeping import Housekeeper
+from phantomdb.server.node.logs.disks import DiskLog
+from phantomdb.server.node.serving.layouts import Layouts
+from phantomdb.server.node.serving.supervisor import Listening, Supervisor
+from phantomdb.server.node.sharding import ShardServices
+from phantomdb.server.node.stopping import Stopping
+from phantomdb.server.search.shards.peers import Peers
+from phantomdb.server.search.shards.replicas import Replicas
+
+
+def _first_report(software: str, read_port: int, settings: NodeSettings) -> NodeReport:
+    return NodeReport(
+        "starting",
+        software,
+        position=0,
+        has_caught_up=False,
+        lag_bytes=0,
+        lag_ms=0,
+        read_port=read_port,
+        tags=dict(settings.tags),
+    )
+
+
+class Parts:
+    """The services of one node."""
+
+    def __init__(
+        self,
+        node: Node,
+        reactor: Reactor,
+        world: World,
+        settings: NodeSettings,
+        *,
+        own: Self,
+        read_port: int,
+        listening: Listening,
+        stopping: Stopping,
+    ) -> None:
+        software = version("phantomdb")
+        self.node = node
+        self._reactor = reactor
+        self._labels = None if settings.labels is None else dict(settings.labels)
+        self.membership = Membership(node, own)
+        where = Where(own.peer, self.membership.peer_address, settings.join)
+        dialler = Dialler(reactor, world.network)
+        self.links = Links(
+            node,
+            reactor,
+            dialler,
+            world.random,
+            settings.limits,
+            software,
+            where=where,
+            membership=self.membership,
+        )
+        disks = self._disks = Disks(node)
+        self._disk_log = DiskLog(disks)
+        self._reports = Reports(node, disks)
+        self._orphaned_schemas = OrphanedSchemas(
+            node, lambda: self.links.connected, self.membership.is_removed
+        )
+        self._transactions = TransactionService(node)
+        self._snapshots = Snapshots(node, lambda: self.links.connected)
+        first = _first_report(software, read_port, settings)
+        roster = self.roster = Roster(node, disks, self.links, first)
+        self.configured = Configured(node)
+        self.switcher = Switcher(node, roster, self.configured)
+        self.event_history = EventHistory(node, roster)
+        survey = Survey(
+            node, self.membership, self._reports, roster, self.configured, links=self.links
+        )
+        self.shards = ShardServices(survey, roster, self._publish)
+        self._primary_region = PrimaryRegion(survey, self.switcher)
+        stopping.transfer_targets = self._transfer_targets
+        self._elections = ElectionController(
+            world,
+            node.id,
+            lambda: {group.id: group.voters for group in node.status()},
+            node.campaign,
+            lambda: disks.is_fit() and not (stopping.begun.is_set() or roster.own.shuns_leading),
+            network=settings.network,
+        )
+        self.health = NodeHealth(
+            node,
+            self.membership,
+            survey,
+            disks,
+            roster=roster,
+            configured=self.configured,
+            network=lambda: self._elections.network,
+        )
+        #: Serves other nodes' searches while this node has no serving process.
+        self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
+        self.serving = self._make_serving(listening, Layouts(survey, roster))
+        self.scaling = self._make_scaling(survey, world)
+
+    def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:
+        monitor = Monitor(survey, self.roster, world.processors)
+        monitor.other_clients = lambda: self.health.cache_stats().get("resp_clients", 0)
+        monitor.other_used_s = self.serving.used_s
+        scaling = ScalingOperations(monitor, self.shards.operations)
+        self.health.paused_policies = lambda: scaling.store.state.paused_count
+        return scaling
+
+    def _make_serving(self, listening: Listening, layouts: Layouts) -> Supervisor:
+        node, health = self.node, self.health
+        metrics = health.search_metrics
+        Replicas(node, layouts.lag_ms, metrics, listening.search_address).serve(self._search_peers)
+        serving = Supervisor(node, listening, self.links, layouts, metrics)
+        health.cache_stats, health.serving_stats = serving.cache_stats, serving.stats
+        return serving
+
+    def _on_link_changed(self, event: LinkUp | LinkDown) -> None:
+        # A link that fails during its handshake does not affect the one that is up.
+        if isinstance(event, LinkUp) or event.peer not in self.links.connected:
+            self._search_peers.on_link_changed(event.peer)
+            self.serving.on_link_changed(event.peer)
+
+    def events(self, listeners: ListenerEvents, nursery: trio.Nursery) -> Events:
+        """Return what hands each event to one of them."""
+        control = Control(
+            self._reports,
+            self._disks,
+            self.roster,
+            self.switcher,
+            self.membership,
+            snapshots=self._snapshots,
+        )
+        functions = ClusterFunctions(self.shards.operations, self._publish)
+        control.on_search_message = partial(self._search_peers.on_message, nursery)
+        prefixes = PrefixBarrier(self.node, nursery, partial(self.links.reading, CATALOG_BARRIERS))
+        control.on_catalog_message = prefixes.on_message
+        return Events(
+            listeners,
+            self.links,
+            Decisions(self.node, nursery, self.shards.groups.place, functions.answer, prefixes),
+            self._elections,
+            control,
+            snapshots=self._snapshots,
+            orphaned_schemas=self._orphaned_schemas,
+            disks=self._disks,
+            disk_log=self._disk_log,
+            roster=self.roster,
+            event_history=self.event_history,
+            shards=self.shards,
+            transactions=self._transactions,
+            on_link_changed=self._on_link_changed,
+        )
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        """Start them all; returns once statements can be answered, with the cluster's settings."""
+        nursery.start_soon(self.serving.run)
+        nursery.start_soon(self._elections.run)
+        nursery.start_soon(self._snapshots.run)
+        nursery.start_soon(self._transactions.run)
+        nursery.start_soon(self.links.run)
+        nursery.start_soon(self._reports.run, lambda: self.links.connected)
+        nursery.start_soon(self.scaling.monitor.run)
+        self.shards.start_replicas(nursery)
+        house = Housekeeper(self.membership, self._orphaned_schemas)
+        arrival = Arrival(self.node, self.membership, self.roster, self.health)
+        await arrival.run(nursery, house, self._labels)
+        nursery.start_soon(house.run)
+        if self.node.incarnation == 1:
+            # New sessions could otherwise inherit the temporary schemas of a restored backup.
+            await house.clear_once()
+        nursery.start_soon(house.clear)
+        nursery.start_soon(self._disk_log.run)
+        nursery.start_soon(self.switcher.run)
+        reading = "read the cluster's configuration"
+        await house.see_to(reading, self.configured.follow)
+        await self.shards.start(nursery, house)
+        nursery.start_soon(house.keep, reading, self.configured.follow)
+        nursery.start_soon(house.keep, "switch over", self.switcher.look)
+        nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
+        nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
+        nursery.start_soon(house.keep, "decide on scaling", self.scaling.controller.step)
+        await self.serving.open()
+
+    def _publish(self) -> None:
+        """Give the core this node's description now, without waiting for the next report."""
+        report = self.roster.own.report
+        assert report is not None, "a node has its own"
+        self._reactor.describe(self.health.profile(report.phase))
+
+    def _transfer_targets(self, groups: list[int]) -> dict[int, int]:
+        preferred = self.shards.transfer_targets(groups)
+        return dict.fromkeys(groups, self.switcher.transfer_target()) | preferred

@@ -1,0 +1,273 @@
+"""Starts a node's serving process, answers its calls, and replaces it when it ends or is stuck.
+
+A node with a Redis or search listener starts the process with itself, and any other node with the
+first page of the console. Nothing here waits for the process without a deadline.
+"""
+
+import logging
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import count
+
+import cbor2
+import trio
+
+from phantomdb.base.errors import Refused
+from phantomdb.control.cluster.links import Links
+from phantomdb.core import Node
+from phantomdb.core.messages.cache import CACHE
+from phantomdb.core.messages.search import SEARCH
+from phantomdb.core.remote import VERSION, Route
+from phantomdb.server.admin.search_metrics import SearchMetrics
+from phantomdb.server.node.serving.calls import REPORT_S, Calls, Setup
+from phantomdb.server.node.serving.counts import Counts, Report
+from phantomdb.server.node.serving.layouts import Layouts
+from phantomdb.server.node.serving.system import Process
+from phantomdb.server.node.serving.watchdog import SAMPLE_S, Watchdog
+
+logger = logging.getLogger("phantomdb.node.serving.supervisor")
+
+#: The pause before a restart doubles within these bounds, unless the process had run for a while.
+BACKOFF_S_MIN, BACKOFF_S_MAX = 0.1, 5.0
+STABLE_S = 30.0
+#: How long a process may take to exit once its sockets have closed.
+EXIT_S = 0.5
+#: `/metrics` waits for a fresh report in steps of this length, while the process is only waiting
+#: for a processor, and for at most `_FRESH_S_MAX`.
+_FRESH_S, _FRESH_S_MAX = 0.1, 2.0
+
+#: Returns the JSON of an admin route, given its path and query.
+AdminRoute = Callable[[str, str], Awaitable[bytes]]
+
+
+@dataclass(frozen=True, slots=True)
+class Listening:
+    """The node's name and optional listeners."""
+
+    name: str
+    #: 0 without a Redis listener.
+    resp_port: int
+    #: The advertised address; empty without a search listener.
+    search_address: str
+
+    @property
+    def modules(self) -> list[str]:
+        """The modules that serve those listeners."""
+        cache = ["phantomdb.server.redis.service"] if self.resp_port else []
+        return cache + (["phantomdb.server.search.node"] if self.search_address else [])
+
+
+class Supervisor:
+    """Keeps one serving process running, once one is needed."""
+
+    def __init__(
+        self,
+        node: Node,
+        listening: Listening,
+        links: Links,
+        layouts: Layouts,
+        search_metrics: SearchMetrics,
+    ) -> None:
+        self._node = node
+        self._listening = listening
+        self._links = links
+        self._layouts = layouts
+        self._counts = Counts(search_metrics)
+        self._is_needed = trio.Event()
+        self._is_open = trio.Event()
+        #: Set once the first process is ready, or has ended.
+        self._has_started = trio.Event()
+        self._current: tuple[Process, Calls] | None = None
+        self._is_ready = False
+        #: Set, and replaced, when `_current` gets a value.
+        self._replaced = trio.Event()
+        self._points: list[str] = []
+        #: The processor time of the former processes, and of the current one.
+        self._retired_s = self._used_s = 0.0
+        self._visits = count(1)
+        self._routes: dict[int, AdminRoute] = {}
+        if listening.modules:
+            self._is_needed.set()
+
+    async def run(self) -> None:
+        """Run until cancelled, and then end the process."""
+        await self._is_needed.wait()
+        pause_s = 0.0
+        for generation in count(1):
+            started_at = trio.current_time() + pause_s
+            try:
+                why = await self._run_one(generation, pause_s)
+            except OSError as error:
+                why = f"cannot be started: {error}"
+                await trio.sleep_until(started_at)
+            is_stable = trio.current_time() - started_at >= STABLE_S
+            pause_s = min(max(0 if is_stable else 2 * pause_s, BACKOFF_S_MIN), BACKOFF_S_MAX)
+            self._counts.retire()
+            self._retired_s, self._used_s = self._retired_s + self._used_s, 0.0
+            self._has_started.set()
+            logger.error("serving_restarted: the process %s; the next starts in %g s", why, pause_s)
+
+    async def open(self) -> None:
+        """Let the process use the node, and wait for its start if the node has a listener."""
+        self._is_open.set()
+        if self._listening.modules:
+            await self._has_started.wait()
+
+    def on_link_changed(self, peer: int) -> None:
+        """Tell the process which nodes are linked, after a link to `peer` has come or gone."""
+        if self._current is not None:
+            searching, caching = (sorted(self._links.reading(it)) for it in (SEARCH, CACHE))
+            self._current[1].note("links", searching, caching, peer)
+
+    def cache_stats(self) -> dict[str, int]:
+        """Return the metrics of the Redis listener, as of the last report; none without one."""
+        return self._counts.cache(self._node.resp.counters()) if self._listening.resp_port else {}
+
+    def used_s(self) -> float:
+        """Return the processor time of all serving processes so far."""
+        if self._current is not None:
+            self._used_s = max(self._used_s, self._current[0].sample().cpu_s)
+        return self._retired_s + self._used_s
+
+    def stats(self) -> dict[str, int]:
+        """Return the metrics of the process itself."""
+        counts = self._counts
+        return {
+            "serving_up": int(self._is_ready),
+            "serving_restarts": counts.restarts,
+            "serving_interrupts": counts.interrupts,
+        }
+
+    async def refresh_stats(self) -> None:
+        """Wait for a new report, unless the process is busy or stuck."""
+        if self._current is None or not self._is_ready:
+            return
+        process, calls = self._current
+
+        async def give_up_when_busy() -> None:
+            await trio.sleep(_FRESH_S)
+            first, idle = process.sample(), 0
+            while idle < 2 and (sample := process.sample()).cpu_s < first.cpu_s + _FRESH_S:  # noqa: PLR2004
+                idle = 0 if sample.is_ready else idle + 1
+                await trio.sleep(_FRESH_S)
+            nursery.cancel_scope.cancel()
+
+        with trio.move_on_after(_FRESH_S_MAX):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(give_up_when_busy)
+                with suppress(EOFError):
+                    await calls.call("report")
+                nursery.cancel_scope.cancel()
+
+    async def page(self, visit: Mapping[str, object], route: AdminRoute) -> bytes:
+        """Render a page of the console. Raises `Refused` if the process ends meanwhile."""
+        self._is_needed.set()
+        while self._current is None:
+            await self._replaced.wait()
+        number = next(self._visits)
+        self._routes[number] = route
+        try:
+            return bytes(await self._current[1].call("page", number, visit))
+        except EOFError:
+            raise Refused("the console is restarting", hint="Load the page again.") from None
+        finally:
+            del self._routes[number]
+
+    async def _route(self, number: int, path: str, query: str) -> bytes:
+        if number not in self._routes:
+            raise Refused("the request has ended")
+        return await self._routes[number](path, query)
+
+    async def _run_one(self, generation: int, pause_s: float) -> str:
+        """Run one process after a pause, during which its clients wait. Return why it ended."""
+        process = Process()
+        route = Route(self._node.reactor, *process.detach(), generation)
+        why = None
+        try:
+            async with trio.open_nursery() as nursery:
+                calls = Calls(route.send, nursery)
+                calls.on_call["route"] = self._route
+                self._current = process, calls
+                self._replaced.set()
+                self._replaced = trio.Event()
+                self.on_link_changed(0)
+                try:
+                    await trio.sleep(pause_s)
+                    pid = process.start([self._listening.name, *self._listening.modules])
+                    logger.info("started the serving process %d", pid)
+                    why = await self._watch(process, calls, generation)
+                except EOFError:
+                    pass
+                except OSError as error:
+                    why = f"cannot be started: {error}"
+                except Exception:
+                    # Nothing that the process sends may end the node.
+                    logger.exception("a message of the serving process failed")
+                    why = "sent an invalid message"
+                finally:
+                    self._current, self._is_ready = None, False
+                    calls.close()
+                    nursery.cancel_scope.cancel()
+        finally:
+            route.close()
+            ended = await process.end(0 if why else EXIT_S)
+        return why or ended
+
+    async def _watch(self, process: Process, calls: Calls, generation: int) -> str:
+        """Handle a process's messages until it is stuck, and return why. Raises `EOFError`."""
+        watchdog, control = Watchdog(), process.control
+        answers: list[object] = []
+
+        def on_report(cpu_s: float, fields: list[object]) -> None:
+            watchdog.heard(cpu_s)
+            self._on_report(Report(*fields))  # type: ignore[arg-type]
+
+        calls.on_note |= {
+            "setup": lambda: answers.append(self._setup(generation)),
+            "layout": lambda known: answers.append(self._layouts.current(known)),
+            "alive": watchdog.heard,
+            "report": on_report,
+            "ready": self._on_ready,
+        }
+        await self._is_open.wait()
+        patience_s = REPORT_S + SAMPLE_S
+        while True:
+            frames = []
+            with trio.move_on_after(patience_s) as silence:
+                frames = await control.receive()
+            if silence.cancelled_caught:
+                why = watchdog.check(process.sample())
+                # A report may have come just before the sample.
+                frames = control.poll()
+                if why and not frames:
+                    return why
+            patience_s = REPORT_S + SAMPLE_S if frames else SAMPLE_S
+            for frame in frames:
+                calls.take(frame)
+            if answers:
+                with trio.move_on_after(BACKOFF_S_MAX) as unread:
+                    await control.answer(cbor2.dumps(answers.pop()))
+                if unread.cancelled_caught:
+                    return "does not read its socket"
+
+    def _setup(self, generation: int) -> Setup:
+        node, listening = self._node, self._listening
+        return Setup(
+            VERSION,
+            generation,
+            (node.cluster, node.id, node.incarnation),
+            listening.resp_port,
+            node.resp.has_shortcut,
+            listening.search_address,
+            self._points,
+        )
+
+    def _on_report(self, report: Report) -> None:
+        self._counts.add(report)
+        if report.points is not None:
+            self._points = report.points
+
+    def _on_ready(self) -> None:
+        self._is_ready = True
+        self._has_started.set()

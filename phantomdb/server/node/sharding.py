@@ -1,0 +1,180 @@
+"""A node's tasks for shards: following placements, keeping replicas, changing groups, and jobs.
+
+Each task sleeps until an event concerns it. It also runs now and then without one, since events do
+not cover everything: rows that arrive in a snapshot, or a learner that catches up.
+"""
+
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+
+import trio
+
+from phantomdb.base.errors import Refused
+from phantomdb.control.catalog.keys import FIRST_SHARD_SET, SYSTEM_GROUP
+from phantomdb.control.cluster.availability.candidates import Candidate, as_leader
+from phantomdb.control.cluster.availability.roster import Roster
+from phantomdb.control.sharding import leaders
+from phantomdb.control.sharding.groups import ShardGroups
+from phantomdb.control.sharding.leaders import LeaderBalancer
+from phantomdb.control.sharding.rebalancing.controller import Controller
+from phantomdb.control.sharding.rebalancing.operations import Operations
+from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.control.sharding.reconciler import Reconciler
+from phantomdb.server.node.housekeeping import Housekeeper
+
+#: The interval of a task that has nothing to do, and of one that watches for changes.
+IDLE_S = 5.0
+WATCH_S = 0.5
+#: The interval while a group is changing. It grows up to `WATCH_S` while nothing happens.
+BUSY_S = 0.05
+#: How long a starting node waits for the shards' leaders. A dead shard must not keep it down.
+LEADERS_WAIT_S = 5.0
+
+
+class _Wakeup:
+    """Wakes one task early. A call before the task sleeps is not lost."""
+
+    def __init__(self) -> None:
+        self._event = trio.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    async def sleep(self, most_s: float) -> bool:
+        """Return whether the sleep was ended early."""
+        with trio.move_on_after(most_s):
+            await self._event.wait()
+        if is_set := self._event.is_set():
+            self._event = trio.Event()
+        return is_set
+
+
+class ShardServices:
+    """Runs those tasks."""
+
+    def __init__(self, survey: Survey, roster: Roster, publish: Callable[[], None]) -> None:
+        """`publish` gives the core the current placements, which Citus's views show."""
+        node, store = survey.node, survey.store
+        self._node = node
+        self._store = store
+        self._survey = survey
+        self._roster = roster
+        self._publish = publish
+        self.groups = ShardGroups(node, store, survey)
+        self.operations = Operations(survey)
+        self._reconciler = Reconciler(node, store, survey.hosts)
+        self._rows, self._founding, self._replicas = _Wakeup(), _Wakeup(), _Wakeup()
+        self._steps, self._jobs = _Wakeup(), _Wakeup()
+        store.on_change = self._on_placements
+        survey.reports.on_change = self._on_reports
+        survey.membership.check_removal = self.operations.check_loss
+
+    def on_rows_applied(self) -> None:
+        """Note that this node has applied a change of the placements."""
+        self._rows.set()
+
+    def on_group_changed(self) -> None:
+        """Note that a local group has another leader, other members, or a new link."""
+        self._survey.reports.send_soon()
+        self._steps.set()
+
+    def _on_placements(self) -> None:
+        for wakeup in (self._founding, self._replicas, self._steps, self._jobs):
+            wakeup.set()
+
+    def _on_reports(self) -> None:
+        self._replicas.set()
+        if self._store.state.running or self._store.state.leaving:
+            self._jobs.set()
+
+    def start_replicas(self, nursery: trio.Nursery) -> None:
+        """Start creating and dropping replicas. A joiner gets groups 1 and 2 this way."""
+        nursery.start_soon(self._keep_replicas)
+
+    async def start(self, nursery: trio.Nursery, house: Housekeeper) -> None:
+        """Start the other tasks. Returns once the placements are read and shards have leaders."""
+        await house.see_to("read the placements of shards", self._store.refresh)
+        nursery.start_soon(self._follow_rows, house)
+        nursery.start_soon(self._follow_nodes)
+        nursery.start_soon(self._reconcile, house)
+        found, decide = self.groups.found_missing, Controller(self._survey).step
+        nursery.start_soon(_repeat, house, "add shard groups", found, self._founding, IDLE_S)
+        nursery.start_soon(_repeat, house, "move shards", decide, self._jobs, WATCH_S)
+        balancer = LeaderBalancer(
+            self._node,
+            self._store,
+            self._candidates,
+            lambda: self._survey.configured.known.is_paused,
+        )
+        nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
+        groups = range(FIRST_SHARD_SET + 1, self._store.end + 1)
+        await self.groups.wait_for_leaders(groups, LEADERS_WAIT_S)
+
+    async def _follow_rows(self, house: Housekeeper) -> None:
+        applied = 0
+        while True:
+            is_told = await self._rows.sleep(IDLE_S)
+            if is_told or applied != self._node.group(SYSTEM_GROUP).applied:
+                applied = self._node.group(SYSTEM_GROUP).applied
+                await house.see_to("read the placements of shards", self._store.refresh)
+
+    async def _follow_nodes(self) -> None:
+        membership = self._survey.membership
+        version = membership.nodes.version
+        while True:
+            version = (await membership.changed(version)).version
+            self._on_placements()
+
+    async def _keep_replicas(self) -> None:
+        """Make the local replicas match the committed member lists of the leaders' reports."""
+        node, wait_s = self._node, IDLE_S
+        while True:
+            if await self._replicas.sleep(wait_s):
+                self._publish()
+            wait_s = IDLE_S
+            own = {group.id: group for group in node.status()}
+            for group, reported in list(self._survey.reports.groups.items()):
+                members, local = reported.members, own.get(group)
+                if members and members.replica_of(node.id) != (local.replica if local else 0):
+                    try:
+                        await node.follow_members(group, members)
+                    except Refused:
+                        wait_s = WATCH_S  # The former replica is still being purged.
+
+    async def _reconcile(self, house: Housekeeper) -> None:
+        wait_s = BUSY_S
+        is_changing = False
+
+        async def step() -> None:
+            nonlocal is_changing
+            is_changing = await self._reconciler.step()
+
+        while True:
+            await house.see_to("change the members of groups", step)
+            is_woken = await self._steps.sleep(wait_s if is_changing else IDLE_S)
+            wait_s = BUSY_S if is_woken else min(wait_s * 1.2, WATCH_S)
+
+    def transfer_targets(self, groups: list[int]) -> dict[int, int]:
+        """Return where the shard groups of a stopping node belong, so that they move once."""
+        moves = leaders.plan(groups, self._node.id, self._candidates(), 0, self._store.placements)
+        return {group: target for target, moved in moves.items() for group in moved}
+
+    def _candidates(self) -> list[Candidate]:
+        most = self._survey.configured.known.lag_bytes_max
+        preferred = self._survey.preferred_nodes()
+        return [
+            replace(as_leader(member, most), is_preferred=member.node in preferred)
+            for member in self._roster.members()
+        ]
+
+
+async def _repeat(
+    house: Housekeeper,
+    what: str,
+    act: Callable[[], Awaitable[None]],
+    wakeup: _Wakeup,
+    most_s: float,
+) -> None:
+    while True:
+        await house.see_to(what, act)
+        await wakeup.sleep(most_s)

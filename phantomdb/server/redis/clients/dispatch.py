@@ -1,0 +1,148 @@
+"""Runs a connection's commands in order, after the checks that Redis makes before each."""
+
+from phantomdb.server.redis.clients import connection, multi, pubsub, server
+from phantomdb.server.redis.clients.connection import NO_AUTH
+from phantomdb.server.redis.clients.jobs import job_of, run_blocking, run_some
+from phantomdb.server.redis.clients.logins import roles_for
+from phantomdb.server.redis.clients.state import Client, Server
+from phantomdb.server.redis.commands.execute import out_of_memory
+from phantomdb.server.redis.commands.table import Args, Command, wrong_arity
+from phantomdb.server.redis.limits import ARGUMENTS_MAX
+from phantomdb.server.redis.pacing import Slices
+from phantomdb.server.redis.replies import RESP2, Reply, ReplyError, shown
+from phantomdb.server.redis.store.keyspace import Keyspace
+from phantomdb.server.redis.store.lanes import BATCH_MAX
+from phantomdb.server.redis.store.runner import Job
+from phantomdb.server.redis.store.transaction import Access
+
+_TABLES = (connection.TABLE, multi.TABLE, pubsub.TABLE, server.TABLE, server.SCRIPT_TABLE)
+COMMANDS = {name: command for table in _TABLES for name, command in table.commands.items()}
+
+#: The commands that have subcommands.
+_CONTAINERS = frozenset(
+    {b"client", b"command", b"config", b"memory", b"object", b"pubsub", b"script"}
+)
+_WHILE_SUBSCRIBED = frozenset(
+    {"subscribe", "psubscribe", "unsubscribe", "punsubscribe", "ping", "quit", "reset"}
+)
+_ECHOED_MAX = 128
+
+
+async def run_batch(client: Client, batch: list[Args]) -> None:
+    """Run commands and buffer their replies. Consecutive ones on keys share a transaction."""
+    jobs: list[Job] = []
+    async for some in Slices(batch, BATCH_MAX):
+        for words in some:
+            await client.server.budget.wait()
+            if client.is_closing:
+                break
+            client.server.store.counts.commands += 1
+            await _dispatch(client, words, jobs)
+        await _finish(client, jobs)
+
+
+async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:
+    reply: Reply
+    try:
+        command = _look_up(client.server, words)
+        client.last_command = command.name
+        await _admit(client, command)
+        if client.queue is not None and command.name not in multi.NOT_QUEUED:
+            await _write(client, multi.enqueue(client.queue, command, words))
+            return
+    except ReplyError as error:
+        await _finish(client, jobs)
+        await _write(client, _refuse(client, words, error))
+        return
+    name = command.name.encode()
+    on_keys = client.server.key_commands.get(name)
+    if on_keys is not None and "blocking" not in on_keys.flags:
+        job = job_of(client, on_keys, words, client.database)
+        is_alone = not _can_share(client, job)
+        if is_alone:
+            await _finish(client, jobs)
+        jobs.append(job)
+        if is_alone:
+            await _finish(client, jobs)
+        return
+    await _finish(client, jobs)
+    if on_keys is not None:
+        reply = await run_blocking(client, on_keys, words)
+    else:
+        reply = await multi.run_command(
+            client, COMMANDS[name], words, client.new_budget(writes=False)
+        )
+    await _write(client, reply)
+
+
+def _can_share(client: Client, job: Job) -> bool:
+    """Whether a job's keys are all loaded at the start, so that it keeps its place in the order."""
+    bindings = client.server.store.bindings
+    has_rows = bool(bindings.bound) and any(bindings.is_bound(*key) for key in job.keys)
+    return bool(job.keys) and job.access is not Access.SNAPSHOT and not has_rows
+
+
+async def _finish(client: Client, jobs: list[Job]) -> None:
+    at_once = len(jobs)
+    while jobs:
+        # After a budget was spent, smaller groups keep the repeated work linear.
+        at_once = await run_some(client, jobs[:at_once])
+        for job in jobs[:at_once]:
+            await _write(client, job.reply)
+        del jobs[:at_once]
+
+
+async def _write(client: Client, reply: Reply) -> None:
+    client.server.store.counts.errors += isinstance(reply, ReplyError)
+    await client.write(reply)
+
+
+def _look_up(services: Server, words: Args) -> Command[Keyspace] | Command[Client]:
+    first = words[0].lower()
+    name = first + b"|" + words[1].lower() if first in _CONTAINERS and words[1:] else first
+    command = None if b"|" in first else services.key_commands.get(name) or COMMANDS.get(name)
+    if command is None and first in _CONTAINERS:
+        if not words[1:]:
+            raise wrong_arity(first.decode())
+        hint = f"Try {first.decode().upper()} HELP."
+        raise ReplyError(f"ERR unknown subcommand '{shown(words[1])}'. {hint}")
+    if command is None:
+        echoed = ""
+        for word in words[1:_ECHOED_MAX]:
+            if len(echoed) < _ECHOED_MAX:
+                echoed += f"'{shown(word, _ECHOED_MAX - len(echoed))}' "
+        raise ReplyError(
+            f"ERR unknown command '{shown(words[0])}', with args beginning with: {echoed}"
+        )
+    if not command.accepts(words):
+        raise wrong_arity(command.name)
+    if len(words) > ARGUMENTS_MAX:
+        raise ReplyError(f"ERR a command may have {ARGUMENTS_MAX} arguments")
+    return command
+
+
+async def _admit(client: Client, command: Command[Keyspace] | Command[Client]) -> None:
+    if client.login is None:
+        if NO_AUTH not in command.flags:
+            raise ReplyError("NOAUTH Authentication required.")
+    elif roles := roles_for(command.group, command.flags):
+        await client.require(command.name, *roles)
+    if client.server.store.is_full and "denyoom" in command.flags:
+        raise out_of_memory()
+    if client.subscriptions and client.protocol == RESP2 and command.name not in _WHILE_SUBSCRIBED:
+        raise ReplyError(
+            f"ERR Can't execute '{command.name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / "
+            "QUIT / RESET are allowed in this context"
+        )
+
+
+def _refuse(client: Client, words: Args, error: ReplyError) -> ReplyError:
+    """Return the reply to a refused command, which also fails an open transaction."""
+    if words[0].lower() == b"exec":
+        client.queue, client.watched = None, {}
+        why = error.text.removeprefix(b"ERR ")
+        return ReplyError(b"EXECABORT Transaction discarded because of: " + why)
+    if client.queue is not None:
+        client.queue.has_failed = True
+        client.queue.commands.clear()
+    return error

@@ -1,0 +1,88 @@
+"""Runs one command on keys within a transaction, for a client or a script."""
+
+from phantomdb.server.redis.commands import hashes, keys, lists, rows, sets, strings
+from phantomdb.server.redis.commands.arguments import check_values
+from phantomdb.server.redis.commands.sorted_sets import algebra, members, ranges
+from phantomdb.server.redis.commands.table import Args, Command, wrong_arity
+from phantomdb.server.redis.replies import OK, Reply, ReplyError
+from phantomdb.server.redis.store.keyspace import Keyspace
+from phantomdb.server.redis.store.transaction import Access, Restart
+
+_MODULES = (strings, keys, hashes, lists, sets, members, ranges, algebra)
+COMMANDS = {name: it for module in _MODULES for name, it in module.TABLE.commands.items()}
+
+#: Commands that treat each of their keys alike, so that bound and other keys can be mixed.
+_FOR_EACH_KEY = ("mget", "mset", "exists", "touch", "del", "unlink")
+
+
+def out_of_memory() -> ReplyError:
+    """Return the error for a write beyond `maxmemory`."""
+    return ReplyError("OOM command not allowed when used memory > 'maxmemory'.")
+
+
+async def execute(db: Keyspace, command: Command[Keyspace], words: Args) -> Reply:
+    """Return a command's reply, which may be an error. A `PhantomError` ends the transaction."""
+    await db.pacer.pause_if_due()
+    named = command.keys(words)
+    bindings = db.store.bindings
+    try:
+        if command.group == "scripting":
+            return await command.run(db, words[1:])  # Its commands come here one by one.
+        if bindings.bound and any(bindings.is_bound(db.number, key) for key in named):
+            return await _with_rows(db, command, words)
+        return await _on_keys(db, command, named, words[1:])
+    except ReplyError as error:
+        return error
+
+
+async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: Args) -> Reply:
+    store = db.store
+    bindings = store.bindings
+    followed = (
+        [it for it in named if bindings.is_followed(db.number, it)] if bindings.followed else []
+    )
+    if followed and command.writes and command.group not in ("string", "keyspace"):
+        raise ReplyError("ERR a key that follows a table can only hold a string")
+    await db.load(named)
+    if not command.writes or command.name == "getex":
+        hits = sum(db[key].exists for key in named)
+        store.counts.hits += hits
+        store.counts.misses += len(named) - hits
+        for key in followed:
+            if not db[key].exists:
+                bindings.on_miss(db[key])
+    try:
+        reply = await command.run(db, args)
+    except ReplyError as error:
+        reply = error
+    await db.end_command()
+    for key in followed:
+        if db[key].exists and db[key].follows is None:
+            store.counts.dropped_fills += not bindings.accept_fill(db[key])
+    store.touch([db[key].id for key in named if db[key].exists])
+    return reply
+
+
+async def _with_rows(db: Keyspace, command: Command[Keyspace], words: Args) -> Reply:
+    name, args = command.name, words[1:]
+    if name not in _FOR_EACH_KEY:
+        [reply] = await rows.run(db, name, [args])
+        return reply
+    step = command.positions[2]
+    if len(args) % step:
+        raise wrong_arity(name)
+    calls = [args[at : at + step] for at in range(0, len(args), step)]
+    is_bound = [db.store.bindings.is_bound(db.number, call[0]) for call in calls]
+    others = [call for call, bound in zip(calls, is_bound, strict=True) if not bound]
+    if others and db.transaction.access is Access.READ:
+        raise Restart(Access.SNAPSHOT)
+    # After these two, the other keys cannot fail any more.
+    await db.load(call[0] for call in others)
+    check_values(args)
+    of_rows = await rows.run(db, name, [it for it, b in zip(calls, is_bound, strict=True) if b])
+    of_others = [await _on_keys(db, command, call[:1], call) for call in others]
+    if name == "mget":
+        rest = (it[0] for it in of_others if isinstance(it, list))
+        of_row = iter(of_rows)
+        return [next(of_row if bound else rest) for bound in is_bound]
+    return OK if name == "mset" else (of_rows + of_others).count(1)

@@ -1,0 +1,278 @@
+"""Commands on lists. An element's field is its position, and positions are consecutive.
+
+The blocking commands are here in the form that they have inside MULTI, which does not wait.
+"""
+
+from collections.abc import Sequence
+
+from phantomdb.server.redis.commands.arguments import (
+    NOT_POSITIVE,
+    check_values,
+    index_range,
+    integer,
+    multi_pop,
+    syntax_error,
+    timeout_s,
+)
+from phantomdb.server.redis.commands.table import (
+    GROW,
+    NO_KEY,
+    READ,
+    TWO_KEYS,
+    WRITE,
+    Args,
+    Table,
+    wrong_arity,
+)
+from phantomdb.server.redis.pacing import Slices
+from phantomdb.server.redis.replies import NULL_ARRAY, OK, Reply, ReplyError
+from phantomdb.server.redis.store.entry import POINTS_MAX, Entry
+from phantomdb.server.redis.store.keyspace import Keyspace
+from phantomdb.server.redis.store.tables import Kind
+
+TABLE = Table[Keyspace]("list")
+_ENDS = (b"left", b"right")
+#: Added to positions, so that negative ones sort first.
+_MIDDLE = 1 << 63
+
+
+def field_at(entry: Entry, index: int) -> bytes:
+    """Return the field of a list's element."""
+    return (_MIDDLE + entry.head + index).to_bytes(8)
+
+
+class _List:
+    """A list, by index."""
+
+    def __init__(self, db: Keyspace, key: bytes) -> None:
+        self._items = db.items(key, Kind.LIST)
+        self._entry = db[key]
+
+    def __len__(self) -> int:
+        return len(self._items)
+
+    async def read(self, indexes: range | None = None) -> Args:
+        indexes = range(len(self)) if indexes is None else indexes
+        if len(indexes) <= POINTS_MAX:
+            found = await self._items.get_many([self._field(index) for index in indexes])
+            return [value for value in found if value is not None]
+        items = await self._items.scan(self._field(indexes.start), self._field(indexes.stop))
+        return [value for _, value in items]
+
+    def overwrite(self, index: int, value: bytes) -> None:
+        """Replace an element that was read."""
+        self._items.put(self._field(index), value)
+
+    async def push(self, values: Sequence[bytes], *, left: bool) -> None:
+        async for some in Slices(values):
+            for value in some:
+                self._entry.head -= left
+                self._items.put(self._field(0 if left else len(self)), value)
+
+    async def pop(self, count: int, *, left: bool) -> Args:
+        count = min(count, len(self))
+        indexes = range(count) if left else range(len(self) - count, len(self))
+        values = await self.read(indexes)
+        async for some in Slices(indexes):
+            for index in some:
+                self._items.remove(self._field(index))
+        self._entry.head += count if left else 0
+        return values if left else values[::-1]
+
+    async def rewrite(self, old: Args, new: Args, changed: range) -> None:
+        """Replace the elements `old`, which differ from `new` only at `changed`."""
+        kept_left, kept_right = changed.start, len(old) - changed.stop
+        if kept_left < kept_right:
+            await self.pop(changed.stop, left=True)
+            await self.push(new[: len(new) - kept_right][::-1], left=True)
+        else:
+            await self.pop(len(old) - kept_left, left=False)
+            await self.push(new[kept_left:], left=False)
+
+    def _field(self, index: int) -> bytes:
+        return field_at(self._entry, index)
+
+
+def _is_left(word: bytes) -> bool:
+    if word.lower() not in _ENDS:
+        raise syntax_error()
+    return word.lower() == b"left"
+
+
+@TABLE.add("lpush", -3, GROW, left=True, creates=True)
+@TABLE.add("rpush", -3, GROW, left=False, creates=True)
+@TABLE.add("lpushx", -3, GROW, left=True, creates=False)
+@TABLE.add("rpushx", -3, GROW, left=False, creates=False)
+async def _push(db: Keyspace, args: Args, *, left: bool, creates: bool) -> Reply:
+    elements = _List(db, args[0])
+    check_values(args[1:])
+    if elements or creates:
+        await elements.push(args[1:], left=left)
+    return len(elements)
+
+
+@TABLE.add("lpop", -2, WRITE, left=True)
+@TABLE.add("rpop", -2, WRITE, left=False)
+async def _pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
+    if args[2:]:
+        raise wrong_arity("lpop" if left else "rpop")
+    count = integer(args[1], NOT_POSITIVE, least=0) if args[1:] else 1
+    elements = _List(db, args[0])
+    if not elements:
+        return NULL_ARRAY if args[1:] else None
+    values = await elements.pop(count, left=left)
+    return values if args[1:] else values[0]
+
+
+@TABLE.add("blpop", -3, f"{WRITE} blocking", (1, -2, 1), left=True)
+@TABLE.add("brpop", -3, f"{WRITE} blocking", (1, -2, 1), left=False)
+async def _blocking_pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
+    timeout_s(args[-1])
+    for key in args[:-1]:
+        if elements := _List(db, key):
+            return [key, *await elements.pop(1, left=left)]
+    return NULL_ARRAY
+
+
+@TABLE.add("lmpop", -4, WRITE, NO_KEY, counted_at=1, blocks=False)
+@TABLE.add("blmpop", -5, f"{WRITE} blocking", NO_KEY, counted_at=2, blocks=True)
+async def _lmpop(db: Keyspace, args: Args, *, blocks: bool) -> Reply:
+    keys, end, count = multi_pop(args[blocks:], _ENDS)
+    if blocks:
+        timeout_s(args[0])
+    for key in keys:
+        if elements := _List(db, key):
+            return [key, await elements.pop(count, left=end == b"left")]
+    return NULL_ARRAY
+
+
+@TABLE.add("lmove", 5, GROW, TWO_KEYS)
+@TABLE.add("blmove", 6, f"{GROW} blocking", TWO_KEYS)
+async def _lmove(db: Keyspace, args: Args) -> Reply:
+    from_left, to_left = _is_left(args[2]), _is_left(args[3])
+    if args[4:]:
+        timeout_s(args[4])
+    source = _List(db, args[0])
+    if not source:
+        return None
+    target = _List(db, args[1])
+    values = await source.pop(1, left=from_left)
+    await target.push(values, left=to_left)
+    return values[0]
+
+
+@TABLE.add("rpoplpush", 3, GROW, TWO_KEYS)
+@TABLE.add("brpoplpush", 4, f"{GROW} blocking", TWO_KEYS)
+async def _rpoplpush(db: Keyspace, args: Args) -> Reply:
+    return await _lmove(db, [*args[:2], b"right", b"left", *args[2:]])
+
+
+@TABLE.add("llen", 2, READ)
+async def _llen(db: Keyspace, args: Args) -> Reply:
+    return len(_List(db, args[0]))
+
+
+@TABLE.add("lrange", 4, READ)
+async def _lrange(db: Keyspace, args: Args) -> Reply:
+    start, stop = integer(args[1]), integer(args[2])
+    elements = _List(db, args[0])
+    return await elements.read(index_range(start, stop, len(elements)))
+
+
+def _index(elements: _List, text: bytes) -> range:
+    index = integer(text)
+    return range(0) if index < -len(elements) else index_range(index, index, len(elements))
+
+
+@TABLE.add("lindex", 3, READ)
+async def _lindex(db: Keyspace, args: Args) -> Reply:
+    elements = _List(db, args[0])
+    return next(iter(await elements.read(_index(elements, args[1]))), None) if elements else None
+
+
+@TABLE.add("lset", 4, GROW)
+async def _lset(db: Keyspace, args: Args) -> Reply:
+    elements = _List(db, args[0])
+    if not elements:
+        raise ReplyError("ERR no such key")
+    indexes = _index(elements, args[1])
+    if not await elements.read(indexes):
+        raise ReplyError("ERR index out of range")
+    check_values(args[2:])
+    elements.overwrite(indexes.start, args[2])
+    return OK
+
+
+@TABLE.add("ltrim", 4, WRITE)
+async def _ltrim(db: Keyspace, args: Args) -> Reply:
+    start, stop = integer(args[1]), integer(args[2])
+    elements = _List(db, args[0])
+    kept = index_range(start, stop, len(elements))
+    if not kept:
+        db[args[0]].reset()
+        return OK
+    await elements.read(range(kept.start))  # Reaches a limit before anything has changed.
+    await elements.pop(len(elements) - kept.stop, left=False)
+    await elements.pop(kept.start, left=True)
+    db[args[0]].is_changed = True
+    return OK
+
+
+@TABLE.add("linsert", 5, GROW)
+async def _linsert(db: Keyspace, args: Args) -> Reply:
+    key, side, pivot, value = args
+    if side.lower() not in (b"before", b"after"):
+        raise syntax_error()
+    check_values([value])
+    elements = _List(db, key)
+    old = await elements.read()
+    if pivot not in old:
+        return -1 if old else 0
+    at = old.index(pivot) + (side.lower() == b"after")
+    await elements.rewrite(old, [*old[:at], value, *old[at:]], range(at, at))
+    return len(elements)
+
+
+async def _indexes_of(values: Args, wanted: bytes) -> list[int]:
+    slices = Slices(enumerate(values))
+    return [at async for some in slices for at, value in some if value == wanted]
+
+
+@TABLE.add("lrem", 4, WRITE)
+async def _lrem(db: Keyspace, args: Args) -> Reply:
+    count = integer(args[1])
+    elements = _List(db, args[0])
+    old = await elements.read()
+    found = await _indexes_of(old, args[2])
+    found = found[count:] if count < 0 else found[: count or None]
+    if found:
+        first, last = found[0], found[-1]
+        between = [value for value in old[first:last] if value != args[2]]
+        await elements.rewrite(old, old[:first] + between + old[last + 1 :], range(first, last + 1))
+    return len(found)
+
+
+@TABLE.add("lpos", -3, READ)
+async def _lpos(db: Keyspace, args: Args) -> Reply:
+    rank, count, length_max = 1, None, 0
+    for at in range(2, len(args), 2):
+        match [args[at].lower(), *args[at + 1 : at + 2]]:
+            case [b"rank", text]:
+                if not (rank := integer(text)):
+                    raise ReplyError(
+                        "ERR RANK can't be zero: use 1 to start from the first match, 2 from the "
+                        "second ... or use negative to start from the end of the list"
+                    )
+            case [b"count", text]:
+                count = integer(text, "COUNT can't be negative", least=0)
+            case [b"maxlen", text]:
+                length_max = integer(text, "MAXLEN can't be negative", least=0)
+            case _:
+                raise syntax_error()
+    elements = _List(db, args[0])
+    ends = (0, length_max - 1) if rank > 0 else (-length_max, -1)
+    searched = index_range(*ends, len(elements))
+    indexes = await _indexes_of(await elements.read(searched), args[1])
+    found = [searched.start + at for at in (indexes if rank > 0 else reversed(indexes))]
+    found = found[abs(rank) - 1 :]
+    return next(iter(found), None) if count is None else found[: count or None]

@@ -1,0 +1,26 @@
+"""Predicts the items that commands will read, so that a batch reads them in one round trip."""
+
+from phantomdb.server.redis.commands.hashed import field_of
+from phantomdb.server.redis.commands.lists import field_at
+from phantomdb.server.redis.commands.sorted_sets.model import BY_NAME
+from phantomdb.server.redis.commands.table import Args
+from phantomdb.server.redis.store.entry import POINTS_MAX, Entry
+from phantomdb.server.redis.store.tables import Kind
+
+#: The words that name a field or member.
+_NAMES = {
+    **dict.fromkeys(("hset", "hmset", "hsetnx", "hincrby", "hincrbyfloat"), slice(2, None, 2)),
+    **dict.fromkeys(("hget", "hmget", "hexists", "hdel"), slice(2, None)),
+    **dict.fromkeys(("sadd", "srem", "sismember", "zrem", "zscore"), slice(2, None)),
+    **dict.fromkeys(("zadd", "zincrby"), slice(None, 2, -2)),
+}
+
+
+def expected_fields(name: str, words: Args, entry: Entry, earlier: int) -> list[bytes]:
+    """Return fields that a command may read after `earlier` others on its key. May be wrong."""
+    if name in ("lpop", "blpop"):
+        return [field_at(entry, earlier)]
+    if name in ("rpop", "brpop"):
+        return [field_at(entry, entry.count - 1 - earlier)]
+    prefix = BY_NAME if entry.kind is Kind.ZSET else b""
+    return [prefix + field_of(it) for it in words[_NAMES.get(name, slice(0))][:POINTS_MAX]]

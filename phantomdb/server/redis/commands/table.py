@@ -1,0 +1,103 @@
+"""Descriptions of commands: arity, flags and key positions, as COMMAND reports them."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Concatenate, Generic, ParamSpec, TypeVar
+
+from phantomdb.server.redis.replies import Reply, ReplyError
+
+_C = TypeVar("_C")
+_P = ParamSpec("_P")
+
+Args = list[bytes]
+#: The first key, the last (negative from the end) and the step. The command's name is at 0.
+Positions = tuple[int, int, int]
+NO_KEY: Positions = (0, 0, 0)
+ONE_KEY: Positions = (1, 1, 1)
+TWO_KEYS: Positions = (1, 2, 1)
+ALL_KEYS: Positions = (1, -1, 1)
+
+READ = "readonly"
+WRITE = "write"
+#: A write that is refused while `maxmemory` is exceeded.
+GROW = "write denyoom"
+
+
+def wrong_arity(name: str) -> ReplyError:
+    """Return the error for a wrong number of arguments."""
+    return ReplyError(f"ERR wrong number of arguments for '{name}' command")
+
+
+@dataclass(frozen=True, slots=True)
+class Command(Generic[_C]):
+    """A command that runs in a context of the type `_C`."""
+
+    name: str
+    group: str
+    #: The number of words with the name; negative for "at least".
+    arity: int
+    flags: frozenset[str]
+    positions: Positions
+    #: The position of an argument that counts further keys, which follow it; 0 for none.
+    counted_at: int
+    run: Callable[[_C, Args], Awaitable[Reply]]
+
+    @property
+    def writes(self) -> bool:
+        """Whether the command may change keys."""
+        return WRITE in self.flags
+
+    def accepts(self, words: Sequence[bytes]) -> bool:
+        """Whether the number of words is right."""
+        return len(words) == self.arity or 0 < -self.arity <= len(words)
+
+    def keys(self, words: Args) -> Args:
+        """Return the keys among the words. A count that is invalid names none."""
+        first, last, step = self.positions
+        keys = words[first : last + 1 or None : step] if first else []
+        if self.counted_at:
+            count, rest = words[self.counted_at], words[self.counted_at + 1 :]
+            if count.isdigit() and len(count) <= len(str(len(rest))) and int(count) <= len(rest):
+                keys += rest[: int(count)]
+        return keys
+
+
+class Table(Generic[_C]):
+    """The commands of one group, by lower-case name. A subcommand is named `client|list`."""
+
+    def __init__(self, group: str, positions: Positions = ONE_KEY) -> None:
+        self._group = group
+        self._positions = positions
+        self.commands: dict[bytes, Command[_C]] = {}
+
+    def add(
+        self,
+        name: str,
+        arity: int,
+        flags: str = "",
+        positions: Positions | None = None,
+        *,
+        counted_at: int = 0,
+        **options: object,
+    ) -> Callable[
+        [Callable[Concatenate[_C, Args, _P], Awaitable[Reply]]],
+        Callable[Concatenate[_C, Args, _P], Awaitable[Reply]],
+    ]:
+        """Return a decorator that registers a function, which is called with `options`."""
+
+        def register(
+            run: Callable[Concatenate[_C, Args, _P], Awaitable[Reply]],
+        ) -> Callable[Concatenate[_C, Args, _P], Awaitable[Reply]]:
+            self.commands[name.encode()] = Command(
+                name,
+                self._group,
+                arity,
+                frozenset(flags.split()),
+                positions or self._positions,
+                counted_at,
+                partial(run, **options),  # type: ignore[arg-type]
+            )
+            return run
+
+        return register

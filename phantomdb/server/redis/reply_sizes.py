@@ -1,0 +1,31 @@
+"""Measures a reply before it is encoded, since it may name one large value many times."""
+
+from phantomdb.base.budget import current
+from phantomdb.server.redis.pacing import Slices
+from phantomdb.server.redis.replies import Reply, split
+
+#: The most bytes that the protocol adds to a string, and about those of a number.
+_FRAMING_BYTES = 12
+_NUMBER_BYTES = 24
+
+
+async def size_of(reply: Reply) -> int:
+    """Return about the bytes of a reply's encoding."""
+    if type(reply) is bytes:
+        return len(reply) + _FRAMING_BYTES
+    if isinstance(reply, int | float):
+        return _NUMBER_BYTES
+    head, children = split(reply, is_resp3=False)
+    size_bytes = len(head)
+    if children is not None:
+        async for some in Slices(children):
+            for it in some:
+                size_bytes += len(it) + _FRAMING_BYTES if type(it) is bytes else await size_of(it)
+    return size_bytes
+
+
+async def charged(reply: Reply) -> Reply:
+    """Charge a reply to the running request, and return it. Raises `OverBudget`."""
+    if (budget := current()) is not None:
+        budget.charge_reply(await size_of(reply))
+    return reply

@@ -1,0 +1,209 @@
+"""The Redis service of a node: builds its parts, takes the core's events, and runs its tasks."""
+
+import logging
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
+from dataclasses import asdict
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.base.world import Random
+from phantomdb.core import Node
+from phantomdb.core.resp import (
+    RespBindings,
+    RespClosed,
+    RespCommands,
+    RespEnded,
+    RespEvent,
+    RespOpened,
+)
+from phantomdb.core.security import KnownRole
+from phantomdb.server.redis.broker import Broker
+from phantomdb.server.redis.clients import dispatch
+from phantomdb.server.redis.clients.logins import Logins
+from phantomdb.server.redis.clients.state import Client, Server
+from phantomdb.server.redis.commands import execute
+from phantomdb.server.redis.commands.table import Args
+from phantomdb.server.redis.maintenance import Maintenance
+from phantomdb.server.redis.peers import Peers
+from phantomdb.server.redis.replies import ReplyError, encode
+from phantomdb.server.redis.scripts.evaluation import Evaluator
+from phantomdb.server.redis.scripts.library import Library
+from phantomdb.server.redis.store.bindings import FILL_S, Bindings, Misses, select_json
+from phantomdb.server.redis.store.keyspace import Store
+from phantomdb.server.redis.store.runner import Runner
+from phantomdb.server.redis.store.sessions import Pool
+from phantomdb.server.redis.store.tables import Tables
+from phantomdb.server.redis.waiters import Waiters
+
+logger = logging.getLogger("phantomdb.caching.service")
+
+#: The pause after a background task has failed.
+RETRY_S = 1.0
+#: The interval at which the roles of open connections are read again.
+ROLES_S = 1.0
+#: Clocks that differ by less are treated as equal, so that EXPIRETIME returns what EXPIREAT set.
+CLOCK_LAG_MS_MIN = 1_000
+
+
+class CacheService:
+    """Serves the Redis clients of one node."""
+
+    def __init__(
+        self,
+        node: Node,
+        random: Random,
+        linked: Callable[[], Collection[int]],
+        *,
+        port: int,
+        is_restart: bool,
+    ) -> None:
+        """`linked` returns the connected peers that read the cache's control messages."""
+        self._node = node
+        self._nursery: trio.Nursery | None = None
+        peers = self.peers = Peers(node.id, linked, node.send_control)
+        pool, waiters, broker = Pool(node, ""), Waiters(peers), Broker(peers, node.resp.push)
+        tables = Tables(pool)
+        # Clients may still hold misses from before a restart.
+        misses = Misses(trio.current_time() + FILL_S * is_restart)
+        store = Store(
+            tables,
+            Bindings(pool, misses),
+            random,
+            self._clock_lag_ms,
+            waiters.on_created,
+            lambda ids: maintenance.touch(ids),  # noqa: PLW0108 - it is assigned below
+        )
+        maintenance = Maintenance(node.resp, pool, store, peers)
+        runner, scripts = Runner(node, store), Library(pool, tables, peers)
+        self._server = Server(
+            node,
+            port,
+            pool,
+            store,
+            runner,
+            Logins(node, runner.close_sessions),
+            broker,
+            waiters,
+            scripts,
+            maintenance,
+            execute.COMMANDS | Evaluator(scripts, broker, node.now).commands,
+            dispatch.COMMANDS,
+        )
+
+    async def run(self, task_status: trio.TaskStatus[None]) -> None:
+        """Run until cancelled. Has started after one attempt to create and read the settings."""
+        maintenance = self._server.maintenance
+        async with trio.open_nursery() as self._nursery:
+            await _has_run("read the cache's settings", maintenance.load)
+            for what, step in (
+                ("read the cache's settings", maintenance.refresh),
+                ("report the cache's writes", maintenance.report),
+                ("evict keys", maintenance.evict),
+                ("delete expired keys", maintenance.sweep_keys),
+                ("delete orphaned items", maintenance.sweep_items),
+                ("read the roles of Redis clients", self._refresh_roles),
+            ):
+                self._nursery.start_soon(self._repeat, what, step)
+            task_status.started()
+
+    def take(self, event: RespEvent) -> None:
+        """Handle an event, without waiting."""
+        server = self._server
+        if isinstance(event, RespBindings):
+            server.store.bindings.replace(event.bindings)
+            texts = {it.key_prefix: select_json(it) for it in event.bindings if it.key_prefix}
+            self._node.resp.set_bound_gets(event.number, texts)
+            return
+        assert self._nursery is not None, "the core admits clients only after `run` has started"
+        match event:
+            case RespOpened():
+                client = server.clients[event.connection] = Client(server, event)
+                server.store.counts.connections += 1
+                self._nursery.start_soon(self._greet, client)
+            case RespCommands():
+                server.budget.renew()  # The core's events have just been dispatched.
+                self._nursery.start_soon(
+                    self._serve, server.clients[event.connection], event.commands
+                )
+            case RespEnded():
+                server.clients[event.connection].end()
+            case RespClosed():
+                client = server.clients.pop(event.connection)
+                client.end()
+                client.unsubscribe_all()
+
+    def stats(self) -> tuple[dict[str, int], dict[str, int]]:
+        """Return this process's counters and gauges, for metrics."""
+        server = self._server
+        gauges = {
+            "clients": len(server.clients),
+            "blocked_clients": server.waiters.count,
+            "full": int(server.store.is_full),
+        }
+        return asdict(server.store.counts), gauges
+
+    async def _greet(self, client: Client) -> None:
+        with suppress(PhantomError):
+            client.login = await self._server.logins.without_password(client.opened)
+        self._node.resp.reply(client.number, b"", client.mode())
+
+    async def _serve(self, client: Client, batch: list[Args]) -> None:
+        resp = self._node.resp
+        try:
+            await dispatch.run_batch(client, batch)
+        except Exception:
+            # One client's command must not end the node.
+            logger.exception("the Redis command %s failed", client.last_command)
+            error = ReplyError("UNKNOWN outcome: internal error; see the node's log")
+            client.flush(encode(error, client.protocol))
+            client.is_closing = True
+        if client.number not in self._server.clients:
+            client.unsubscribe_all()
+        if client.is_closing:
+            client.flush()
+            resp.close(client.number)
+        else:
+            resp.reply(client.number, client.take_output(), client.mode())
+
+    async def _refresh_roles(self) -> None:
+        """Apply revocations, and close the connections that a role may no longer have."""
+        await trio.sleep(ROLES_S)
+        found: dict[tuple[int, str], KnownRole | None] = {}
+        for client in list(self._server.clients.values()):
+            login = client.login
+            if login is None or login.known is None:
+                continue
+            key = (login.known.oid, login.whence.rpartition(":")[0])
+            if key not in found:
+                found[key] = await self._server.logins.look_up(login)
+            if known := found[key]:
+                login.known = known
+            if client.login is login and (not known or client.has_lost_channels()):
+                client.kill()
+
+    async def _repeat(self, what: str, step: Callable[[], Awaitable[None]]) -> None:
+        has_failed = False
+        while True:
+            has_failed = not await _has_run(what, step, is_quiet=has_failed)
+            if has_failed:
+                self._server.store.tables.forget()
+                await trio.sleep(RETRY_S)
+
+    def _clock_lag_ms(self) -> int:
+        stats = self._node.stats()
+        lag_ms = stats["wall_clock_ms"] - stats["clock_ms"]
+        return lag_ms if abs(lag_ms) >= CLOCK_LAG_MS_MIN else 0
+
+
+async def _has_run(
+    what: str, step: Callable[[], Awaitable[None]], *, is_quiet: bool = False
+) -> bool:
+    try:
+        await step()
+    except PhantomError as error:
+        if not is_quiet:
+            logger.warning("cannot %s yet: %s: %s", what, error.sqlstate, error.message)
+        return False
+    return True

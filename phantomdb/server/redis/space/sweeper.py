@@ -1,0 +1,85 @@
+"""Deletes expired keys, and the items of collections that were deleted or overwritten.
+
+Commands already ignore both, so sweeping only frees space. Each delete repeats its condition, and a
+generation never returns, so two sweepers at once do no harm.
+"""
+
+from typing import cast
+
+import trio
+
+from phantomdb.server.redis.space.usage import LAST_ID, SIZE, id_after
+from phantomdb.server.redis.store.keyspace import Counts
+from phantomdb.server.redis.store.sessions import Pool, byte_rows, integer_rows
+
+#: The rows of one statement.
+STEP_ROWS = 2_000
+#: After a step, the sweeper rests for this many times its duration, unless it found much garbage.
+REST_FACTOR = 50
+
+
+class Sweeper:
+    """Walks the tables of databases."""
+
+    def __init__(self, pool: Pool, counts: Counts) -> None:
+        self._pool = pool
+        self._counts = counts
+        #: By database, the bytes in large collections at the last walk.
+        self.large_bytes: dict[int, int] = {}
+
+    async def sweep_keys(self, number: int) -> None:
+        """Delete a database's expired keys."""
+        start: bytes | None = b""
+        text = (
+            f"DELETE FROM kv.keys{number} WHERE id >= $1 AND id < $2 AND expires <= phantom.clock()"
+        )
+        while start is not None:
+            began = trio.current_time()
+            end = await id_after(self._pool, number, start, STEP_ROWS)
+            deleted = (await self._pool.query(text, start, end or LAST_ID)).count
+            self._counts.expired += deleted
+            await _rest(began, is_busy=deleted > STEP_ROWS // 10)
+            start = end
+
+    async def sweep_items(self, number: int) -> None:
+        """Delete the items that belong to no live key, skipping from collection to collection."""
+        first = f"SELECT id, generation FROM kv.items{number} WHERE"
+        order = "ORDER BY id, generation LIMIT 1"
+        owner = f"SELECT {SIZE} FROM kv.keys{number} WHERE id = $1 AND generation = $2"
+        row_id, generation, total_bytes = b"", 0, 0
+        while True:
+            began = trio.current_time()
+            same_key, next_key = await self._pool.run(
+                [
+                    (f"{first} id = $1 AND generation > $2 {order}", (row_id, generation)),
+                    (f"{first} id > $1 {order}", (row_id,)),
+                ]
+            )
+            found = cast("list[tuple[bytes, int]]", same_key.rows + next_key.rows)
+            if not found:
+                break
+            row_id, generation = found[0]
+            sizes = integer_rows(await self._pool.query(owner, row_id, generation))
+            if sizes:
+                total_bytes += sizes[0][0]
+            else:
+                await self._delete_items(number, row_id, generation)
+            await _rest(began, is_busy=not sizes)
+        self.large_bytes[number] = total_bytes
+
+    async def _delete_items(self, number: int, row_id: bytes, generation: int) -> None:
+        rows = f"FROM kv.items{number} WHERE id = $1 AND generation = $2 AND field >= $3"
+        start = b""
+        while True:
+            step = f"SELECT field {rows} ORDER BY field LIMIT 1 OFFSET {STEP_ROWS}"
+            ends = byte_rows(await self._pool.query(step, row_id, generation, start))
+            end = ends[0][0] if ends else LAST_ID
+            await self._pool.query(f"DELETE {rows} AND field < $4", row_id, generation, start, end)
+            if not ends:
+                return
+            start = end
+
+
+async def _rest(began: float, *, is_busy: bool) -> None:
+    took_s = trio.current_time() - began
+    await trio.sleep(min(took_s * (1 if is_busy else REST_FACTOR), 1.0))

@@ -1,0 +1,51 @@
+"""Measures a database. A large one is estimated from a range of hashes, in bounded time."""
+
+from dataclasses import dataclass
+
+from phantomdb.server.redis.store.sessions import Pool, byte_rows, integer_rows
+from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, ROW_BYTES
+
+#: A database with up to this many rows is measured exactly. The error beyond is about 1 %.
+EXACT_ROWS_MAX = 10_000
+#: What a row counts towards `maxmemory`; the same as `Entry.size_bytes`.
+SIZE = f"({ROW_BYTES} + length(id) + coalesce(bytes, length(value), 0))::int8"
+#: Above every row's ID, unless all eight bytes of its hash are 0xFF.
+LAST_ID = b"\xff" * 16
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """The live keys of a database."""
+
+    keys: int
+    expiring: int
+    average_ttl_ms: int
+    size_bytes: int
+
+
+async def id_after(pool: Pool, number: int, start: bytes, rows: int) -> bytes | None:
+    """Return the ID that lies `rows` rows after `start`, if there are that many."""
+    text = f"SELECT id FROM kv.keys{number} WHERE id >= $1 ORDER BY id LIMIT 1 OFFSET $2"
+    found = byte_rows(await pool.query(text, start, rows))
+    return found[0][0] if found else None
+
+
+async def measure(pool: Pool, number: int, large_bytes: int | None = None) -> Usage:
+    """Measure a database. `large_bytes` is the size of its large collections, if that is known.
+
+    A sample could miss the few collections that hold most of the bytes.
+    """
+    end = await id_after(pool, number, b"", EXACT_ROWS_MAX)
+    text = (
+        "SELECT count(*), count(expires), "
+        "coalesce(avg(expires - phantom.clock()), 0)::int8, "
+        f"coalesce(sum({SIZE}), 0)::int8, "
+        f"coalesce(sum({SIZE}) FILTER (WHERE generation IS NOT NULL), 0)::int8 "
+        f"FROM kv.keys{number} WHERE id < $1 AND {LIVE}"
+    )
+    [[keys, expiring, ttl_ms, size, large]] = integer_rows(await pool.query(text, end or LAST_ID))
+    if end is None:
+        return Usage(keys, expiring, ttl_ms, size)
+    scale = (1 << 8 * HASH_BYTES) / max(int.from_bytes(end[:HASH_BYTES]), 1)
+    total = size * scale if large_bytes is None else (size - large) * scale + large_bytes
+    return Usage(round(keys * scale), round(expiring * scale), ttl_ms, round(total))

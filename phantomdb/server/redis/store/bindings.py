@@ -1,0 +1,149 @@
+"""Key prefixes that belong to SQL tables. They apply to database 0.
+
+A *bound* key is a row (`commands/rows.py`). A *followed* key is a string that is stored with a
+version of its row, and is visible only while the row has that version.
+
+An application computes a followed value between a miss and its SET, the *fill*. The fill gets the
+oldest version that a recent miss has seen on this node. That is never newer than the row that the
+application read, so a fill that raced with a change stays invisible.
+"""
+
+from collections import OrderedDict
+from collections.abc import Sequence
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.core.resp import Binding
+from phantomdb.server.redis.store.entry import Entry
+from phantomdb.server.redis.store.sessions import Pool, integer_rows
+
+#: How long a miss is remembered.
+FILL_S = 10.0
+MISSES_MAX = 200_000
+
+
+def quoted(name: str) -> str:
+    """Return a name as a SQL identifier."""
+    return '"' + name.replace('"', '""') + '"'
+
+
+def table_of(binding: Binding) -> str:
+    """Return a table's name in SQL."""
+    return f"{quoted(binding.schema)}.{quoted(binding.name)}"
+
+
+def select_json(binding: Binding) -> str:
+    """Return the statement that reads the row with the key `$1` as JSON."""
+    alias = "r"
+    while alias in dict(binding.columns):  # A column of that name would hide the row.
+        alias += "r"
+    return (
+        f"SELECT row_to_json({alias}) FROM {table_of(binding)} AS {alias} "
+        f"WHERE {quoted(binding.key_column)} = $1"
+    )
+
+
+def as_text(data: bytes) -> str | None:
+    """Return bytes as text that SQL accepts, or `None`."""
+    try:
+        return None if b"\0" in data else data.decode()
+    except UnicodeDecodeError:
+        return None
+
+
+class Misses:
+    """The row versions that recent misses have seen; `None` is a missing row."""
+
+    def __init__(self, unknown_until: float) -> None:
+        """No fill is accepted before `unknown_until`, because earlier misses were forgotten."""
+        self._unknown_until = unknown_until
+        #: By key, the time of the last miss at each version. The key missed longest ago is first.
+        self._seen: OrderedDict[bytes, dict[int | None, float]] = OrderedDict()
+
+    def record(self, key: bytes, version: int | None, now: float) -> None:
+        """Remember a miss."""
+        seen = self._seen
+        # Two for each new one keeps up, without a long pause after a burst.
+        for _ in range(2):
+            if seen and max(next(iter(seen.values())).values()) + FILL_S < now:
+                seen.popitem(last=False)
+        if key not in seen and len(seen) >= MISSES_MAX:
+            self._unknown_until = now + FILL_S
+            return
+        # The newest other version blocks fills for as long as all older ones would.
+        others = [(at, it) for it, at in seen.pop(key, {}).items() if it != version]
+        latest = sorted(others, key=lambda other: other[0])[-1:]
+        seen[key] = {it: at for at, it in latest} | {version: now}
+
+    def allows_fill(self, key: bytes, version: int | None, now: float) -> bool:
+        """Whether there are recent misses of a key, and all saw the row at `version`."""
+        recent = [it for it, at in self._seen.get(key, {}).items() if now <= at + FILL_S]
+        # A missing row has no version, so it could have existed in between.
+        return version is not None and recent == [version] and now >= self._unknown_until
+
+
+class Bindings:
+    """The current prefixes."""
+
+    def __init__(self, pool: Pool, misses: Misses) -> None:
+        self._pool = pool
+        self._misses = misses
+        self.bound: dict[bytes, Binding] = {}
+        self.followed: dict[bytes, Binding] = {}
+
+    def replace(self, bindings: Sequence[Binding]) -> None:
+        """Adopt the catalog's bindings."""
+        self.bound = {it.key_prefix.encode(): it for it in bindings if it.key_prefix}
+        self.followed = {it.follow_prefix.encode(): it for it in bindings if it.follow_prefix}
+
+    def is_bound(self, number: int, key: bytes) -> bool:
+        """Whether a key of a database is a table's row."""
+        return number == 0 and key.startswith(tuple(self.bound))
+
+    def is_followed(self, number: int, key: bytes) -> bool:
+        """Whether a key of a database follows a table's row."""
+        return number == 0 and key.startswith(tuple(self.followed))
+
+    def row_of(self, key: bytes) -> tuple[Binding, str | None]:
+        """Return the table of a bound or followed key, and its primary key if that is text."""
+        prefixes = self.bound | self.followed
+        prefix = next(prefix for prefix in prefixes if key.startswith(prefix))
+        return prefixes[prefix], as_text(key[len(prefix) :])
+
+    async def validate(self, entry: Entry) -> None:
+        """Hide an entry of database 0 unless it matches the row that its key follows, if any."""
+        if self.is_followed(0, entry.key):
+            entry.row_version = await self._row_version(entry.key)
+            is_valid = entry.follows is not None and entry.follows == entry.row_version
+        else:
+            is_valid = entry.follows is None
+        if not is_valid:
+            entry.reset()
+            entry.is_changed, entry.version = False, 0
+
+    def on_miss(self, entry: Entry) -> None:
+        """Record that a client was told that a followed key is missing."""
+        self._misses.record(entry.key, entry.row_version, trio.current_time())
+
+    def accept_fill(self, entry: Entry) -> bool:
+        """Tie a followed key's new value to its row, or delete it if it may be stale."""
+        if self._misses.allows_fill(entry.key, entry.row_version, trio.current_time()):
+            entry.follows = entry.row_version
+        else:
+            entry.reset()
+        return entry.exists
+
+    async def _row_version(self, key: bytes) -> int | None:
+        binding, primary_key = self.row_of(key)
+        text = (
+            f"SELECT phantom.row_version() FROM {table_of(binding)} "
+            f"WHERE {quoted(binding.key_column)} = $1"
+        )
+        try:
+            rows = integer_rows(await self._pool.query(text, primary_key))
+        except PhantomError as error:
+            if error.sqlstate.startswith("22"):
+                return None  # The rest of the key is no value of the column's type.
+            raise
+        return rows[0][0] if rows else None

@@ -1,0 +1,287 @@
+"""The keys of one database as a transaction sees them.
+
+A writer locks its keys by upsert, in the order of their IDs, because `FOR UPDATE` does not lock a
+missing row. Commands then change entries in memory, and the changes are written with the COMMIT.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass, field
+from typing import TypeAlias, cast
+
+from phantomdb.base.budget import charge
+from phantomdb.base.world import Random
+from phantomdb.core.resp import kv_id
+from phantomdb.core.sql import Parameter, Statement
+from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
+from phantomdb.server.redis.pacing import Pacer, Slices
+from phantomdb.server.redis.replies import ReplyError
+from phantomdb.server.redis.store.bindings import Bindings
+from phantomdb.server.redis.store.entry import Entry, Items
+from phantomdb.server.redis.store.sessions import integer_rows
+from phantomdb.server.redis.store.tables import HASH_BYTES, Kind, Tables, in_chunks, values_list
+from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
+
+_Row: TypeAlias = tuple[
+    bytes, int, bytes | None, int | None, int, int | None, int | None, int | None, int | None, int
+]
+
+#: The keys of one round trip.
+_READ_AT_ONCE_MAX = 512
+#: The wake-ups and messages after a commit, before other tasks run.
+_EFFECTS_AT_ONCE = 128
+_STORED = ("kind", "value", "expires", "version", "generation", "count", "bytes", "head")
+_READ = f"id, {', '.join(_STORED)}, phantom.clock()"
+_OVERWRITE = ", ".join(f"{column} = excluded.{column}" for column in _STORED)
+
+
+def wrong_type() -> ReplyError:
+    """Return the error for a command on a key of another type."""
+    return ReplyError("WRONGTYPE Operation against a key holding the wrong kind of value")
+
+
+@dataclass(slots=True)
+class Counts:
+    """Totals of the commands that Python has served on this node."""
+
+    commands: int = 0
+    hits: int = 0
+    misses: int = 0
+    bytes_written: int = 0
+    connections: int = 0
+    errors: int = 0
+    unknown_outcomes: int = 0
+    expired: int = 0
+    evicted: int = 0
+    dropped_fills: int = 0
+    published: int = 0
+    scripts: int = 0
+
+
+@dataclass(slots=True)
+class Store:
+    """What all transactions of a node share."""
+
+    tables: Tables
+    bindings: Bindings
+    random: Random
+    #: Returns how far the wall clock is ahead of the cluster's, in milliseconds.
+    clock_lag_ms: Callable[[], int]
+    #: Called after a commit with the database and a list or sorted set that was created.
+    on_created: Callable[[int, bytes], None]
+    #: Records the use of keys, by their IDs, for eviction.
+    touch: Callable[[list[bytes]], None]
+    counts: Counts = field(default_factory=Counts)
+    #: Whether `maxmemory` is exceeded, and nothing can be evicted.
+    is_full: bool = False
+
+    def draw(self) -> int:
+        """Return a new version or generation."""
+        return int.from_bytes(self.random.randbytes(8)) >> 1 | 1
+
+
+class Databases:
+    """All keyspaces of one transaction."""
+
+    #: Raises NOPERM unless the client of the running script may publish.
+    authorize_publish: Callable[[], Awaitable[None]]
+
+    def __init__(self, store: Store, transaction: Transaction) -> None:
+        self.store = store
+        self.transaction = transaction
+        self._keyspaces: dict[int, Keyspace] = {}
+
+    def __getitem__(self, number: int) -> "Keyspace":
+        if number not in self._keyspaces:
+            self._keyspaces[number] = Keyspace(self, number)
+        return self._keyspaces[number]
+
+    async def finish(self) -> None:
+        """Write all changes and end the transaction."""
+        transaction, keyspaces = self.transaction, self._keyspaces.values()
+        entries = [entry for keyspace in keyspaces for entry in keyspace.entries.values()]
+        # A failover drops locks, and only a commit notices that. One key needs no lock to be read.
+        if transaction.writes and (
+            transaction.has_changes or len(entries) > 1 or any(it.is_changed for it in entries)
+        ):
+            for keyspace in keyspaces:
+                await keyspace.flush(is_final=True)
+            await transaction.commit()
+        else:
+            await transaction.roll_back()
+        async for effects in Slices(transaction.on_commit, _EFFECTS_AT_ONCE):
+            for effect in effects:
+                effect()
+
+
+class Keyspace:
+    """The keys of one database. `load` must precede the other methods for each key."""
+
+    def __init__(self, databases: Databases, number: int) -> None:
+        self.databases = databases
+        self.store = databases.store
+        self.transaction = databases.transaction
+        self.number = number
+        self.table = f"kv.keys{number}"
+        self.entries: dict[bytes, Entry] = {}
+        #: The cluster's time at the first row that was read. A writer always reads one.
+        self.now_ms = 0
+        #: The collections that the running command has opened.
+        self._opened: list[Items] = []
+        self.pacer = Pacer()
+        self._hidden: set[bytes] = set()
+
+    def __getitem__(self, key: bytes) -> Entry:
+        return self.entries[key]
+
+    async def load(self, keys: Iterable[bytes]) -> None:
+        """Read keys, and lock them if the transaction writes."""
+        missing = [key for key in keys if key not in self.entries]
+        if not missing:
+            return
+        if max(map(len, missing)) > KEY_BYTES_MAX:
+            raise ReplyError(f"ERR key is longer than {KEY_BYTES_MAX} bytes")
+        await self.store.tables.ensure(self.number)
+        transaction, bindings = self.transaction, self.store.bindings
+        ids: list[bytes] = []
+        async for some in Slices(dict.fromkeys(missing)):
+            ids += map(kv_id, some)
+        ids.sort()
+        if transaction.access is Access.READ and len(ids) > _READ_AT_ONCE_MAX:
+            raise Restart(Access.SNAPSHOT)
+        async for some in Slices(ids, _READ_AT_ONCE_MAX):
+            entries = {row_id: Entry(row_id[HASH_BYTES:], row_id) for row_id in some}
+            for result in await transaction.run(self._loading(some)):
+                for row in cast("list[_Row]", result.rows):
+                    self._fill(entries[row[0]], row)
+            charge(sum(len(it.id) + len(it.value) + ELEMENT_BYTES for it in entries.values()))
+            for entry in entries.values():
+                if self.number == 0 and (bindings.followed or entry.follows is not None):
+                    await bindings.validate(entry)
+                self.entries[entry.key] = entry
+                if entry.key in self._hidden:
+                    self.hide(entry.key)
+
+    def hide(self, key: bytes) -> None:
+        """Delete a followed key whose row this transaction changed, now or once it is loaded."""
+        self._hidden.add(key)
+        if entry := self.entries.get(key):
+            entry.reset()
+            entry.row_version = None
+
+    def string(self, key: bytes) -> bytes | None:
+        """Return a string's value. Raises WRONGTYPE for a collection."""
+        entry = self.entries[key]
+        if entry.kind is Kind.STRING:
+            return entry.value
+        if entry.exists:
+            raise wrong_type()
+        return None
+
+    def items(self, key: bytes, kind: Kind) -> Items:
+        """Return a collection, which is empty for a missing key. Raises WRONGTYPE for another."""
+        entry = self.entries[key]
+        if entry.exists and entry.kind is not kind:
+            raise wrong_type()
+        entry.kind = kind
+        if entry.items is None:
+            fresh = self.store.draw() if self.transaction.writes else 0
+            entry.items = Items(entry, self.transaction, self.number, fresh)
+        if not entry.count and self.transaction.writes and kind in (Kind.LIST, Kind.ZSET):
+            self.transaction.on_commit.append(lambda: self._announce(entry))
+        self._opened.append(entry.items)
+        return entry.items
+
+    def replace(self, key: bytes, kind: Kind) -> Items:
+        """Delete a key, and return an empty collection in its place."""
+        self.entries[key].reset()
+        return self.items(key, kind)
+
+    async def end_command(self) -> None:
+        """Delete the collections that a command has left empty."""
+        opened, self._opened = self._opened, []
+        for items in opened:
+            entry = items.entry
+            if entry.items is items and not entry.count:
+                await items.flush()
+                was_changed = entry.is_changed
+                entry.reset()
+                entry.is_changed = was_changed
+
+    async def clock_ms(self) -> int:
+        """Return the cluster's time."""
+        if not self.now_ms:
+            self.now_ms = integer_rows(await self.transaction.query("SELECT phantom.clock()"))[0][0]
+        return self.now_ms
+
+    async def sync(self) -> None:
+        """Prepare for a statement over the whole table."""
+        await self.store.tables.ensure(self.number)
+        if self.transaction.writes:
+            await self.flush(is_final=False)
+
+    async def truncate(self) -> None:
+        """Delete all keys."""
+        await self.store.tables.ensure(self.number)
+        await self.transaction.write(f"TRUNCATE {self.table}, kv.items{self.number}", ())
+        for entry in self.entries.values():
+            entry.reset()
+
+    async def flush(self, *, is_final: bool) -> None:
+        """Queue the writes of changed entries. The final flush deletes the rows of missing keys."""
+        version, write = self.store.draw(), self.transaction.write
+        async for entries in Slices(self.entries.values()):
+            changed = [it for it in entries if it.is_changed and (it.exists or not is_final)]
+            for chunk in in_chunks(changed):
+                values = [value for entry in chunk for value in await self._row(entry, version)]
+                await write(
+                    f"INSERT INTO {self.table} VALUES {values_list(len(chunk), 9)} "
+                    f"ON CONFLICT (id) DO UPDATE SET {_OVERWRITE}",
+                    values,
+                    sum(len(entry.value) for entry in chunk),
+                )
+            missing = [entry.id for entry in entries if is_final and not entry.exists]
+            for ids in in_chunks(missing):
+                await write(f"DELETE FROM {self.table} WHERE id IN {values_list(1, len(ids))}", ids)
+
+    def _loading(self, ids: list[bytes]) -> list[Statement]:
+        if self.transaction.writes:
+            insert = f"INSERT INTO {self.table} AS k (kind, id) VALUES"
+            lock = f"ON CONFLICT (id) DO UPDATE SET kind = k.kind RETURNING {_READ}"
+            return [
+                (f"{insert} {values_list(len(it), 1, '0, ')} {lock}", it) for it in in_chunks(ids)
+            ]
+        # One statement is one snapshot. Repeats fill its list up to a power of two.
+        padded = ids + ids[-1:] * ((1 << (len(ids) - 1).bit_length()) - len(ids))
+        return [
+            (f"SELECT {_READ} FROM {self.table} WHERE id IN {values_list(1, len(padded))}", padded)
+        ]
+
+    def _fill(self, entry: Entry, row: _Row) -> None:
+        _, kind, value, expires, version, generation, count, size_bytes, head, now_ms = row
+        self.now_ms = self.now_ms or now_ms
+        if not kind or (expires is not None and expires <= max(now_ms, self.now_ms)):
+            return
+        entry.kind, entry.value, entry.expires = Kind(kind), value or b"", expires
+        entry.version, entry.generation = version, generation
+        entry.count, entry.items_bytes, entry.head = count or 0, size_bytes or 0, head or 0
+        if kind == Kind.FOLLOWER:
+            entry.kind, entry.follows = Kind.STRING, head
+
+    async def _row(self, entry: Entry, version: int) -> tuple[Parameter, ...]:
+        counts, items = self.store.counts, entry.items
+        entry.is_changed, entry.version = False, version
+        if entry.kind is Kind.STRING:
+            counts.bytes_written += entry.size_bytes
+            kind = Kind.STRING if entry.follows is None else Kind.FOLLOWER
+            rest: tuple[Parameter, ...] = (None, None, None, entry.follows)
+            return (entry.id, int(kind), entry.value, entry.expires, version, *rest)
+        if items is not None:
+            await items.flush()
+            counts.bytes_written += entry.size_bytes - entry.items_bytes + items.written_bytes
+            items.written_bytes = 0
+        rest = (entry.generation, entry.count, entry.items_bytes, entry.head)
+        return (entry.id, int(entry.kind), entry.value, entry.expires, version, *rest)
+
+    def _announce(self, entry: Entry) -> None:
+        if entry.exists:
+            self.store.on_created(self.number, entry.key)

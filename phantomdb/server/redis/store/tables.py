@@ -1,0 +1,163 @@
+"""The tables in the schema `kv`, which are created on first use.
+
+Each database number has two colocated tables. `keys` has a row for each key, whose `id` is eight
+bytes of the key's hash and then the key. That order gives SCAN its cursor and eviction its random
+samples. `items` holds the elements of large collections under the `generation` in their key's row,
+so deleting or overwriting a collection writes one row.
+
+The core's shortcut shares `keys`. It must get no index or foreign key, or upserts would no longer
+go straight to their shard's leader.
+"""
+
+from collections.abc import Iterator, Sequence
+from enum import IntEnum
+from functools import cache
+from typing import TypeVar
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.core.resp import kv_id
+from phantomdb.core.sql import Statement
+from phantomdb.server.redis.limits import DATABASES
+from phantomdb.server.redis.store.sessions import Pool, text_rows
+
+_T = TypeVar("_T")
+
+#: Members of these roles may use keys and pub/sub, and may run scripts.
+KEYS_ROLE = "phantom_cache"
+SCRIPTS_ROLE = "phantom_scripts"
+SHARDS = 4
+HASH_BYTES = 8
+#: The condition for a row that commands see.
+LIVE = "kind <> 0 AND (expires IS NULL OR expires > phantom.clock())"
+#: What a key costs towards `maxmemory` beyond its name and content.
+ROW_BYTES = 48
+
+#: Nodes that create the same objects at once get these errors.
+_RACES = frozenset({"23505", "40001", "40P01", "42710", "42P06", "42P07"})
+_ATTEMPTS = 20
+_PAUSE_S = 0.05
+_EXISTING = """
+SELECT relname::text FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+ WHERE nspname = 'kv' AND relkind = 'r'"""
+_ROLES = "SELECT rolname::text FROM pg_roles WHERE rolname IN ($1, $2)"
+_SHARED = (
+    "CREATE SCHEMA IF NOT EXISTS kv",
+    "CREATE TABLE kv.settings (name text PRIMARY KEY, value text NOT NULL)",
+    "CREATE TABLE IF NOT EXISTS kv.scripts (sha1 text PRIMARY KEY, body bytea NOT NULL)",
+    f"GRANT USAGE ON SCHEMA kv TO {KEYS_ROLE}",
+)
+
+
+class Kind(IntEnum):
+    """The column `kind`."""
+
+    #: A missing key. A transaction locks one with such a row, and deletes that before it commits.
+    NONE = 0
+    STRING = 1
+    HASH = 2
+    LIST = 3
+    SET = 4
+    ZSET = 5
+    #: A string that is valid while a table's row has the version in `head`.
+    FOLLOWER = 6
+
+
+class Tables:
+    """Creates the tables, and remembers which exist."""
+
+    def __init__(self, pool: Pool) -> None:
+        self._pool = pool
+        self._known: set[str] = set()
+        self._creating = trio.Lock()
+
+    def forget(self) -> None:
+        """Look again at the next use, because a table may have been dropped."""
+        self._known = set()
+
+    async def databases(self) -> list[int]:
+        """Return the numbers of the databases that have tables."""
+        await self._look()
+        return [number for number in range(DATABASES) if f"keys{number}" in self._known]
+
+    async def ensure_shared(self) -> None:
+        """Create the schema, the roles, and the tables of settings and scripts."""
+        if "settings" not in self._known:
+            await self._create("settings", _SHARED)
+
+    async def ensure(self, number: int) -> None:
+        """Create the tables of a database."""
+        if f"keys{number}" not in self._known:
+            await self.ensure_shared()
+            await self._create(f"keys{number}", _definitions(number))
+
+    async def _look(self) -> None:
+        self._known = {name for [name] in text_rows(await self._pool.query(_EXISTING))}
+
+    async def _create(self, table: str, texts: Sequence[str]) -> None:
+        async with self._creating:
+            for left in reversed(range(_ATTEMPTS)):
+                if table not in self._known:
+                    await self._look()
+                if table in self._known:
+                    return
+                try:
+                    await self._run_with_roles(texts)
+                except PhantomError as error:
+                    if error.sqlstate not in _RACES or not left:
+                        raise
+                    await trio.sleep(_PAUSE_S)
+                else:
+                    self._known.add(table)
+
+    async def _run_with_roles(self, texts: Sequence[str]) -> None:
+        roles = (KEYS_ROLE, SCRIPTS_ROLE)
+        found = text_rows(await self._pool.query(_ROLES, *roles))
+        missing = [f"CREATE ROLE {role}" for role in roles if [role] not in found]
+        statements: list[Statement] = [(text, ()) for text in ("BEGIN", *missing, *texts, "COMMIT")]
+        await self._pool.run(statements)
+
+
+def _definitions(number: int) -> list[str]:
+    keys, items = f"kv.keys{number}", f"kv.items{number}"
+    return [
+        (
+            f"CREATE TABLE {keys} (id bytea PRIMARY KEY, kind int2, value bytea, expires int8, "
+            "version int8, generation int8, count int8, bytes int8, head int8)"
+        ),
+        f"DROP TABLE IF EXISTS {items}",
+        (
+            f"CREATE TABLE {items} (id bytea, generation int8, field bytea, value bytea, "
+            "PRIMARY KEY (id, generation, field))"
+        ),
+        f"SELECT create_distributed_table('{keys}', 'id', shard_count => {SHARDS})",
+        f"SELECT create_distributed_table('{items}', 'id', colocate_with => '{keys}')",
+        f"GRANT SELECT, INSERT, UPDATE, DELETE, TRUNCATE ON {keys}, {items} TO {KEYS_ROLE}",
+    ]
+
+
+def shard_of(key: bytes) -> int:
+    """Return the shard of a key's rows, by the core's rule. Only speed depends on this."""
+    encoded = b"\x01%b\x00\x00" % kv_id(key).replace(b"\x00", b"\x00\xff")
+    return kv_id(encoded)[0] * SHARDS >> 8
+
+
+def in_chunks(rows: Sequence[_T]) -> Iterator[Sequence[_T]]:
+    """Split rows for multi-row statements. Few sizes occur, so few texts are prepared."""
+    start = 0
+    for size in (128, 64, 32, 16, 8, 4, 2, 1):
+        while len(rows) - start >= size:
+            yield rows[start : start + size]
+            start += size
+
+
+@cache
+def values_list(rows: int, columns: int, shared: str = "") -> str:
+    """Return the rows of a VALUES clause: each has `shared`, then `columns` own parameters."""
+    first = shared.count("$") + 1
+    lists = (
+        ", ".join(f"${first + row * columns + column}" for column in range(columns))
+        for row in range(rows)
+    )
+    return ", ".join(f"({shared}{own})" for own in lists)

@@ -1,0 +1,230 @@
+"""What all aggregations share: their interface, and the state of one reduction.
+
+A shard returns one state for each aggregation, and each bucket holds the states of its children.
+States are reduced from the top down, so only buckets that are shown have their children reduced.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, tzinfo
+from functools import cached_property
+from typing import Any, ClassVar
+
+from phantomdb.base.budget import charge
+from phantomdb.server.search import values
+from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
+from phantomdb.server.search.errors import SearchError, illegal
+from phantomdb.server.search.indexes.mapping import Field
+from phantomdb.server.search.pacing import Pacer
+from phantomdb.server.search.query.compiler import ALL, NONE, Compiler
+from phantomdb.server.search.query.sorting import check_has_column
+from phantomdb.server.search.values import Json
+
+BUCKETS_MAX = 65_535
+#: About the memory of one member of a result, and of an object without members.
+MEMBER_BYTES = 60
+OBJECT_BYTES = 200
+#: A state, with the name of the index whose shard has sent it.
+Part = tuple[str, Any]
+
+
+@dataclass(slots=True)
+class Round:
+    """One round of requests to the shards, and the reduction of their replies."""
+
+    shard_count: int
+    has_typed_keys: bool = False
+    #: Whether shards send all of their terms.
+    wants_all_terms: bool = False
+    #: Set if the terms that were sent do not prove the result.
+    is_inexact: bool = False
+    buckets: int = 0
+    pacer: Pacer = field(default_factory=Pacer)
+
+    def count_buckets(self, count: int, of: "Aggregation") -> None:
+        """Count buckets before they are made. Raises a 400 beyond the limit, or `OverBudget`."""
+        self.buckets += count
+        if self.buckets > BUCKETS_MAX:
+            reason = f"Trying to create too many buckets. Must be at most [{BUCKETS_MAX}]."
+            raise SearchError(400, "too_many_buckets_exception", reason, max_buckets=BUCKETS_MAX)
+        charge(count * of.bucket_bytes)
+
+
+class Aggregation(ABC):
+    """An aggregation of one request. It is compiled for every index before it is reduced."""
+
+    #: The keys of its body.
+    options: tuple[str, ...] | None
+    has_buckets: ClassVar[bool] = False
+
+    def __init__(self, name: str, kind: str, body: Json, children: "Sequence[Aggregation]") -> None:
+        self.name = name
+        self.kind = kind
+        self.children = children
+        self.meta: Json | None = None
+        self.read(values.members(body, kind, self.options))
+
+    @abstractmethod
+    def read(self, body: Json) -> None:
+        """Validate and store the options."""
+
+    @abstractmethod
+    def compile(self, compiler: Compiler, round_: Round) -> Json:
+        """Return the core's form for one index."""
+
+    @abstractmethod
+    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+        """Merge states into the reply. No parts give the empty answer."""
+
+    @property
+    def type_name(self) -> str:
+        """The prefix of its name under `typed_keys`."""
+        return self.kind
+
+    def result_bytes(self) -> int:
+        """Estimate the memory of one result, without that of its buckets.
+
+        This includes the text of the request that it repeats, which is copied when it is encoded.
+        """
+        return OBJECT_BYTES + len(values.dumps([self.name, self.meta]))
+
+    @cached_property
+    def bucket_bytes(self) -> int:
+        """About the memory of one bucket, with the results of the children."""
+        return 2 * OBJECT_BYTES + sum(child.result_bytes() for child in self.children)
+
+    def compile_children(self, compiler: Compiler, round_: Round) -> list[Json]:
+        """Return the core's form of the children."""
+        return [child.compile(compiler, round_) for child in self.children]
+
+
+class OfField(Aggregation):
+    """An aggregation of a field's values.
+
+    In an index that lacks the field, every document has the `missing` value, or none. The shard
+    then only counts documents, and `state_of_constant` makes up the state.
+    """
+
+    takes_strings: ClassVar[bool] = False
+    zone: tzinfo = UTC
+
+    def read(self, body: Json) -> None:
+        """Validate and store its options."""
+        self.field_name = values.text(values.required(body, "field", self.kind), "field")
+        if self.field_name in ("_id", "_index", "_seq_no", "_version"):
+            raise illegal(f"aggregations of [{self.field_name}] are not supported")
+        missing = body.get("missing")
+        self.missing = None if missing is None else values.scalar(missing, "missing")
+        self._format = values.text(body["format"], "format") if "format" in body else None
+        #: The field in the first index that maps it.
+        self.field: Field | None = None
+        self._unmapped: set[str] = set()
+        self.now_ms: Callable[[], int] = int
+
+    @property
+    def dates(self) -> DateFormat | None:
+        """How its values are shown, if they are dates."""
+        if self.field is None or self.field.type != "date":
+            return None
+        return self.field.format if self._format is None else date_format(self._format)
+
+    def compile(self, compiler: Compiler, round_: Round) -> Json:
+        """Return the core's form for one index."""
+        self.now_ms = compiler.now_ms
+        field = compiler.fields.get(self.field_name)
+        children = {"aggs": self.compile_children(compiler, round_)}
+        if field is None:
+            self._unmapped.add(compiler.index)
+            return {
+                "type": "filters",
+                "filters": [NONE if self.missing is None else ALL],
+                **children,
+            }
+        check_has_column(field)
+        self.field = first = self.field or field
+        if field.is_string and not self.takes_strings:
+            raise illegal(
+                f"Field [{field.name}] of type [keyword] is not supported for [{self.kind}]"
+            )
+        if field.is_string != first.is_string:
+            raise illegal(f"[{field.name}] is a string in one index and a number in another")
+        if self._format is not None and field.type != "date":
+            raise illegal(f"[format] is supported only for dates, but [{field.name}] is not one")
+        compiled = {"field": field.position, **children, **self.for_core(round_)}
+        if self.missing is not None:
+            missing = field.convert(self.missing, self.now_ms, self.zone, self.dates)
+            is_whole = not field.is_string and not field.is_real
+            compiled["missing"] = int(missing) if is_whole else missing
+        return compiled
+
+    @abstractmethod
+    def for_core(self, round_: Round) -> Json:
+        """Return the core's type and options."""
+
+    @abstractmethod
+    def state_of_constant(self, value: Any, count: int, children: list[Any]) -> Any:
+        """Return the state of `count` documents that all have one value."""
+
+    def states(self, parts: Sequence[Part]) -> Sequence[Part]:
+        """Return the parts, with real states for the indexes that lack the field."""
+        if not self._unmapped:
+            return parts
+        found = []
+        for index, state in parts:
+            if index not in self._unmapped:
+                found.append((index, state))
+            else:
+                found += [
+                    (index, self.state_of_constant(self._constant(), *it[1:]))
+                    for it in state["buckets"]
+                ]
+        return found
+
+    def _constant(self) -> object:
+        if self.field:
+            return self.field.convert(self.missing, self.now_ms, self.zone, self.dates)
+        if self.kind == "date_histogram" and self.missing is not None:
+            return date_format(self._format or DEFAULT_FORMAT.source).parse(self.missing, self.zone)
+        return self.missing if self.takes_strings else values.number(self.missing, "missing")
+
+
+@dataclass(slots=True)
+class Bucket:
+    """A bucket of several shards. Each part holds the states of all children."""
+
+    count: int = 0
+    parts: list[Part] = field(default_factory=list)
+    #: The sum of the cut-offs of the shards that have sent it.
+    cutoffs: int = 0
+
+
+async def merge_buckets(parts: Sequence[Part], round_: Round) -> dict[Any, Bucket]:
+    """Join the shards' buckets by key."""
+    merged: dict[Any, Bucket] = {}
+    for index, state in parts:
+        cutoff = state.get("cutoff", 0)
+        for at, (key, count, children) in enumerate(state["buckets"]):
+            bucket = merged.get(key)
+            if bucket is None:
+                bucket = merged[key] = Bucket()
+            bucket.count += count
+            bucket.cutoffs += cutoff
+            if children:
+                bucket.parts.append((index, children))
+            if at & 1_023 == 1_023:  # noqa: PLR2004
+                await round_.pacer.pause()
+    return merged
+
+
+async def reduce_all(
+    aggregations: Sequence[Aggregation], parts: Sequence[Part], round_: Round
+) -> Json:
+    """Reduce sibling aggregations, from parts that each hold one state for each of them."""
+    results = {}
+    for at, it in enumerate(aggregations):
+        result = await it.reduce([(index, states[at]) for index, states in parts], round_)
+        name = f"{it.type_name}#{it.name}" if round_.has_typed_keys else it.name
+        results[name] = result if it.meta is None else {"meta": it.meta, **result}
+    await round_.pacer.pause()
+    return results

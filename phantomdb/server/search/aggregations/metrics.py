@@ -1,0 +1,295 @@
+"""Aggregations that compute numbers. The states are in `rust_core/index/src/search/aggregate`."""
+
+import bisect
+import itertools
+import math
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+
+from phantomdb.server.search import values
+from phantomdb.server.search.aggregations.base import MEMBER_BYTES, OfField, Part, Round
+from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.values import Json
+
+PERCENTS_MAX = 1_000
+THRESHOLD_MAX = 40_000
+_PERCENTS = [1, 5, 25, 50, 75, 95, 99]
+#: HyperLogLog's registers are chosen by this many bits of a 64-bit hash.
+_REGISTER_BITS = 14
+_REGISTERS = 1 << _REGISTER_BITS
+_RANK_MAX = 64 - _REGISTER_BITS + 1
+_HASH_MASK = (1 << 64) - 1
+
+
+def _shown(value: float | None) -> float | str | None:
+    """Return a number for JSON, which writes the ones that are not finite as strings."""
+    if value is None or math.isfinite(value):
+        return None if value is None else float(value)
+    return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
+
+
+def _sum(terms: Sequence[float | None]) -> float:
+    """Add exactly. A shard sends null for a sum that has overflowed."""
+    try:
+        return math.fsum(math.inf if it is None else it for it in terms)
+    except (OverflowError, ValueError):
+        return math.inf
+
+
+class Metric(OfField):
+    """An aggregation without buckets."""
+
+    options: tuple[str, ...] = ("field", "missing", "format")
+    #: The members of its result that buckets can be ordered by.
+    members: tuple[str, ...] = ("value",)
+
+    def result_bytes(self) -> int:
+        """Estimate the memory of one result."""
+        return super().result_bytes() + self.number_count() * self._number_bytes()
+
+    def number_count(self) -> int:
+        """Return how many numbers a result has."""
+        return len(self.members)
+
+    def _number_bytes(self) -> int:
+        return 2 * MEMBER_BYTES + len(self.dates.source) if self.dates else MEMBER_BYTES
+
+    def with_dates(self, result: Json, names: Sequence[str]) -> Json:
+        """Add the text of some members, if the values are dates."""
+        if dates := self.dates:
+            finite = [name for name in names if isinstance(result[name], float)]
+            result |= {f"{name}_as_string": dates.show(int(result[name])) for name in finite}
+        return result
+
+
+class Moments(Metric):
+    """`avg`, `min`, `max`, `sum` and `stats`."""
+
+    def read(self, body: Json) -> None:
+        """Validate and store its options."""
+        super().read(body)
+        if self.kind == "stats":
+            self.members = ("count", "min", "max", "avg", "sum")
+
+    def for_core(self, _round: Round) -> Json:
+        """Return the core's type and options."""
+        return {"type": "moments"}
+
+    def state_of_constant(self, value: float, count: int, _children: list[Any]) -> Any:
+        """Return the state of documents that all have one value."""
+        return [count, count * value, value, value, count * value * value, 0.0]
+
+    async def reduce(self, parts: Sequence[Part], _round: Round) -> Json:
+        """Merge the states into its reply."""
+        stats = self.stats([state for _, state in self.states(parts) if state[0]])
+        if self.kind != "stats":
+            return self.with_dates({"value": stats[self.kind]}, ["value"])
+        return self.with_dates(stats, self.members[1:] if stats["count"] else ())
+
+    def stats(self, states: Sequence[Any]) -> Json:
+        """Return the members of `stats`, from states that are not empty."""
+        count, total = sum(it[0] for it in states), _sum([it[1] for it in states])
+        return {
+            "count": count,
+            "min": _shown(min((it[2] for it in states), default=None)),
+            "max": _shown(max((it[3] for it in states), default=None)),
+            "avg": _shown(total / count) if count else None,
+            "sum": _shown(total),
+        }
+
+
+class ExtendedStats(Moments):
+    """`extended_stats`. Variances are merged by the formula of Chan, Golub and LeVeque."""
+
+    options = (*Metric.options, "sigma")
+
+    def read(self, body: Json) -> None:
+        """Validate and store its options."""
+        super().read(body)
+        spreads = ("sum_of_squares", "variance", "std_deviation")
+        self.members = ("count", "min", "max", "avg", "sum", *spreads)
+        self._sigma = values.number(body.get("sigma", 2), "sigma")
+        if self._sigma < 0:
+            raise illegal(f"[sigma] must be greater than or equal to 0. Found [{self._sigma}]")
+
+    def for_core(self, _round: Round) -> Json:
+        """Return the core's type and options."""
+        return {"type": "extended"}
+
+    def number_count(self) -> int:
+        """Return how many numbers a result has."""
+        return 18
+
+    async def reduce(self, parts: Sequence[Part], _round: Round) -> Json:
+        """Merge the states into its reply."""
+        states = [state for _, state in self.states(parts) if state[0]]
+        stats = self.stats(states)
+        count, mean = stats["count"], float(stats["avg"] or 0)
+        gaps = [(it[0], _sum([it[1]]) / it[0] - mean) for it in states]
+        deviations = _sum([*(it[5] for it in states), *(n * gap * gap for n, gap in gaps)])
+        population = deviations / max(count, 1)
+        sampling = deviations / (count - 1) if count > 1 else math.nan
+        variances = {"": population, "_population": population, "_sampling": sampling}
+        spreads = {"sum_of_squares": _sum([it[4] for it in states])}
+        spreads |= {f"variance{of}": it for of, it in variances.items()}
+        spreads |= {f"std_deviation{of}": math.sqrt(it) for of, it in variances.items()}
+        bounds = {
+            f"{end}{of}": mean + sign * self._sigma * math.sqrt(it)
+            for of, it in variances.items()
+            for end, sign in (("upper", 1), ("lower", -1))
+        }
+        stats = self.with_dates(stats, ("min", "max", "avg", "sum") if count else ())
+        stats |= {name: _shown(it) if count else None for name, it in spreads.items()}
+        shown = {name: _shown(it) if count else None for name, it in bounds.items()}
+        return stats | {"std_deviation_bounds": shown}
+
+
+class ValueCount(Metric):
+    """`value_count`."""
+
+    options = ("field", "missing")
+    takes_strings = True
+
+    def for_core(self, _round: Round) -> Json:
+        """Return the core's type and options."""
+        return {"type": "count"}
+
+    def state_of_constant(self, _value: object, count: int, _children: list[Any]) -> Any:
+        """Return the state of documents that all have one value."""
+        return count
+
+    async def reduce(self, parts: Sequence[Part], _round: Round) -> Json:
+        """Merge the states into its reply."""
+        return {"value": sum(state for _, state in self.states(parts))}
+
+
+class Percentiles(Metric):
+    """`percentiles`. The p-th lies at rank `p / 100 * n - 1/2`, between its neighbours."""
+
+    options = (*Metric.options, "percents", "keyed", "tdigest", "hdr")
+    members = ()
+    type_name = "tdigest_percentiles"
+
+    def read(self, body: Json) -> None:
+        """Validate and store its options."""
+        super().read(body)
+        given = values.one_or_many(body.get("percents", _PERCENTS), "percents", PERCENTS_MAX)
+        self._percents = sorted({float(values.number(it, "percents")) for it in given})
+        if not given or not 0 <= self._percents[0] <= self._percents[-1] <= 100:  # noqa: PLR2004
+            raise illegal("[percents] must be one or more numbers from 0 to 100")
+        self._is_keyed = values.boolean(body.get("keyed", True), "keyed")
+        # These only trade accuracy for memory, which is fixed here.
+        for method, key in (
+            ("tdigest", "compression"),
+            ("hdr", "number_of_significant_value_digits"),
+        ):
+            for value in values.members(body.get(method, {}), method, (key,)).values():
+                if values.number(value, key) < 0:
+                    raise illegal(f"[{key}] must be greater than or equal to 0. Found [{value}]")
+
+    def for_core(self, _round: Round) -> Json:
+        """Return the core's type and options."""
+        return {"type": "values"}
+
+    def number_count(self) -> int:
+        """Return how many numbers a result has, counting each percent too."""
+        return 2 * len(self._percents)
+
+    def state_of_constant(self, value: float, count: int, _children: list[Any]) -> Any:
+        """Return the state of documents that all have one value."""
+        return {"buckets": [[value, count]], "min": value, "max": value}
+
+    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+        """Merge the states into its reply."""
+        counts: Counter[float] = Counter()
+        ends = []
+        for _, state in self.states(parts):
+            exact = state.get("values", ())
+            counts.update(exact)
+            for value, count in state.get("buckets", ()):
+                counts[value] += count
+            ends += [*exact[:1], *exact[-1:]] if "values" in state else [state["min"], state["max"]]
+            await round_.pacer.pause()
+        found = dict.fromkeys(self._percents) | (self._find(counts, ends) if counts else {})
+        if not self._is_keyed:
+            listed = [{"key": percent, "value": it} for percent, it in found.items()]
+            return {"values": [self.with_dates(it, ["value"]) for it in listed]}
+        keyed = {values.java_double(percent): it for percent, it in found.items()}
+        return {"values": self.with_dates(keyed, list(keyed))}
+
+    def _find(self, counts: Counter[float], ends: list[float]) -> dict[float, float]:
+        ordered = sorted(counts)
+        ranks = list(itertools.accumulate(map(counts.__getitem__, ordered)))
+        last, least, greatest = ranks[-1] - 1, min(ends), max(ends)
+
+        def value_at(rank: int) -> float:
+            if rank in (0, last):
+                return greatest if rank else least
+            return min(max(ordered[bisect.bisect_right(ranks, rank)], least), greatest)
+
+        found = {}
+        for percent in self._percents:
+            rank = min(max(percent / 100 * ranks[-1] - 0.5, 0), last)
+            low, high = value_at(math.floor(rank)), value_at(math.ceil(rank))
+            found[percent] = float(low if low == high else low + (high - low) * (rank % 1))
+        return found
+
+
+class Cardinality(Metric):
+    """`cardinality`: exact while every shard stays within the threshold, then HyperLogLog."""
+
+    options = ("field", "missing", "precision_threshold")
+    takes_strings = True
+
+    def read(self, body: Json) -> None:
+        """Validate and store its options."""
+        super().read(body)
+        given = values.integer(body.get("precision_threshold", 3_000), "precision_threshold")
+        self._threshold = min(given, THRESHOLD_MAX)
+
+    def for_core(self, _round: Round) -> Json:
+        """Return the core's type and options."""
+        return {"type": "distinct", "threshold": self._threshold}
+
+    def state_of_constant(self, _value: object, _count: int, _children: list[Any]) -> Any:
+        """Return the state of documents that all have one value."""
+        return {"hashes": [_HASH_MASK]}
+
+    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+        """Merge the states into its reply."""
+        hashes: set[int] = set()
+        registers = b""
+        for _, state in self.states(parts):
+            hashes.update(state.get("hashes", ()))
+            if "registers" in state:
+                own = bytes.fromhex(state["registers"])
+                registers = bytes(map(max, registers, own)) if registers else own
+            await round_.pacer.pause()
+        if not registers:
+            return {"value": len(hashes)}
+        merged = bytearray(registers)
+        for number, it in enumerate(hashes):
+            rest = (it << _REGISTER_BITS | _REGISTERS >> 1) & _HASH_MASK
+            at = it >> 64 - _REGISTER_BITS
+            merged[at] = max(merged[at], 65 - rest.bit_length())
+            if number % 1_024 == 0:
+                await round_.pacer.pause()
+        return {"value": round(_estimate(merged))}
+
+
+def _estimate(registers: bytearray) -> float:
+    """Estimate a cardinality by Ertl's method (arXiv:1702.01284), without its term for 2^64."""
+    empty, total = registers.count(0) / _REGISTERS, 0.0
+    # Each rank is half as frequent as the one before, so the rest shrinks quickly.
+    rest = registers.translate(None, b"\0")
+    for rank in range(1, _RANK_MAX + 1):
+        higher = rest.translate(None, bytes([rank]))
+        total, rest = total + (len(rest) - len(higher)) / 2**rank, higher
+    if empty == 1:
+        return 0
+    sigma, weight, before = empty, 1.0, -1.0
+    while sigma != before:
+        empty *= empty
+        before, sigma, weight = sigma, sigma + empty * weight, 2 * weight
+    return float(_REGISTERS**2 / (2 * math.log(2)) / (total + _REGISTERS * sigma))

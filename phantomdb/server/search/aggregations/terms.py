@@ -1,0 +1,218 @@
+"""The `terms` aggregation, with exact counts.
+
+Each shard first sends its most frequent terms and its cut-off, the greatest count that it left out.
+If those do not prove the top terms and their counts, the request is repeated with all terms.
+"""
+
+import heapq
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from phantomdb.server.search import values
+from phantomdb.server.search.aggregations.base import (
+    Bucket,
+    OfField,
+    Part,
+    Round,
+    merge_buckets,
+    reduce_all,
+)
+from phantomdb.server.search.aggregations.metrics import Metric
+from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.query.compiler import TERMS_MAX
+from phantomdb.server.search.values import Json
+
+#: The fewest terms that each of several shards sends.
+SHARD_SIZE_MIN = 1_000
+_CRITERIA_MAX = 8
+#: How many buckets are ranked between two pauses.
+_RANKED_AT_ONCE = 2_048
+
+
+@dataclass(frozen=True, slots=True)
+class Criterion:
+    """One step of an order: `_count`, `_key`, or the `member` of the child at `child`."""
+
+    member: str
+    is_descending: bool
+    child: int | None = None
+
+
+class Ordered(OfField):
+    """An aggregation whose buckets have an `order`. Ties go by ascending key."""
+
+    has_buckets = True
+    order: list[Criterion]
+
+    def read_order(self, given: object) -> None:
+        """Read `order`."""
+        self.order = []
+        for step in values.one_or_many(given, "order", _CRITERIA_MAX):
+            path, direction = values.only_member(step, "order")
+            is_descending = values.choice(direction, "order", ("asc", "desc")) == "desc"
+            member, child = self._target(path)
+            self.order.append(Criterion(member, is_descending, child))
+        if not self.order or self.order[-1].member != "_key":
+            self.order.append(Criterion("_key", is_descending=False))
+
+    def _target(self, path: str) -> tuple[str, int | None]:
+        if path in ("_count", "_key"):
+            return path, None
+        for at, child in enumerate(self.children):
+            for member in child.members if isinstance(child, Metric) else ():
+                if path == f"{child.name}.{member}" or (path, member) == (child.name, "value"):
+                    return member, at
+        raise illegal(f"Invalid aggregation order path [{values.shown(path)}]: it is no metric")
+
+    async def best(self, buckets: dict[Any, Bucket], size: int, round_: Round) -> list[Any]:
+        """Return the first `size` keys in the order."""
+        keys = list(buckets)
+        best: list[tuple[Any, ...]] = []
+        for start in range(0, len(keys), _RANKED_AT_ONCE):
+            some = keys[start : start + _RANKED_AT_ONCE]
+            columns = [await self._ranks(it, some, buckets, round_) for it in self.order]
+            best += zip(*columns, some, strict=True)
+            if len(best) > 2 * size:
+                best = heapq.nsmallest(size, best)
+            await round_.pacer.pause()
+        return [it[-1] for it in sorted(best)[:size]]
+
+    async def _ranks(
+        self, by: Criterion, keys: list[Any], buckets: dict[Any, Bucket], round_: Round
+    ) -> list[Any]:
+        """Return a value for each bucket that is least for the first."""
+        sign = -1 if by.is_descending else 1
+        if by.member == "_key":
+            return [_Reversed(it) for it in keys] if by.is_descending else keys
+        if by.child is None:
+            return [sign * buckets[key].count for key in keys]
+        ranks = []
+        for key in keys:
+            parts = [(index, states[by.child]) for index, states in buckets[key].parts]
+            value = (await self.children[by.child].reduce(parts, round_))[by.member]
+            ranks.append(math.inf if value in (None, "NaN") else sign * float(value))
+            await round_.pacer.pause()
+        return ranks
+
+
+@dataclass(frozen=True, slots=True)
+class _Reversed:
+    key: Any
+
+    def __lt__(self, other: "_Reversed") -> bool:
+        return bool(other.key < self.key)
+
+
+class Terms(Ordered):
+    """`terms`."""
+
+    options = (
+        *("field", "missing", "format", "size", "shard_size", "order", "min_doc_count"),
+        *("include", "exclude", "show_term_doc_count_error"),
+    )
+    takes_strings = True
+
+    def read(self, body: Json) -> None:
+        """Validate and store its options."""
+        super().read(body)
+        self.read_order(body.get("order", {"_count": "desc"}))
+        self._size = values.integer(body.get("size", 10), "size", 1)
+        self._shard_size = values.integer(body.get("shard_size", 1), "shard_size", 1)
+        self._count_min = values.integer(body.get("min_doc_count", 1), "min_doc_count", 1)
+        shows_error = body.get("show_term_doc_count_error", False)
+        self._shows_error = values.boolean(shows_error, "show_term_doc_count_error")
+        self._lists = {
+            key: [values.scalar(it, key) for it in values.array(body[key], key, TERMS_MAX)]
+            for key in ("include", "exclude")
+            if key in body
+        }
+        self._sets: dict[str, set[object]] | None = None
+
+    @property
+    def type_name(self) -> str:
+        """The prefix of its name under `typed_keys`."""
+        if self.field is None or self.field.is_string:
+            return "sterms"
+        return "dterms" if self.field.is_real else "lterms"
+
+    @property
+    def _is_by_count(self) -> bool:
+        first, *rest = self.order
+        is_plain = rest == [Criterion("_key", is_descending=False)]
+        return is_plain and first == Criterion("_count", is_descending=True)
+
+    def result_bytes(self) -> int:
+        """Estimate the memory of one result. `missing` may be the key of a bucket."""
+        return super().result_bytes() + len(values.dumps(self.missing))
+
+    def for_core(self, round_: Round) -> Json:
+        """Return the core's type and options."""
+        first = self.order[0]
+        if self._lists or round_.wants_all_terms:
+            return {"type": "terms"}
+        if first.member == "_key" and self._count_min == 1:
+            order = "key_desc" if first.is_descending else "key_asc"
+            return {"type": "terms", "order": order, "size": self._size}
+        if not self._is_by_count:
+            return {"type": "terms"}
+        spare = max(self._size * 3 // 2, self._shard_size, SHARD_SIZE_MIN)
+        return {"type": "terms", "size": self._size if round_.shard_count == 1 else spare}
+
+    def state_of_constant(self, value: object, count: int, children: list[Any]) -> Any:
+        """Return the state of documents that all have one value."""
+        key = value if self.field else values.text(value, "missing")
+        return {"buckets": [[key, count, children]], "other": 0, "cutoff": 0}
+
+    async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
+        """Merge the states into its reply."""
+        parts = self.states(parts)
+        buckets = self._listed(await merge_buckets(parts, round_))
+        cutoffs = sum(state["cutoff"] for _, state in parts) if self._is_by_count else 0
+        frequent = buckets
+        if self._count_min > 1:
+            frequent = {key: it for key, it in buckets.items() if it.count >= self._count_min}
+        chosen = await self.best(frequent, self._size, round_)
+        is_exact = len(parts) == 1 or not cutoffs or self._is_proven(buckets, chosen, cutoffs)
+        round_.is_inexact |= not is_exact
+        round_.count_buckets(len(chosen), self)
+        shown = []
+        for key in chosen:
+            bucket = buckets.pop(key)
+            own = self._key(key) | {"doc_count": bucket.count}
+            if self._shows_error:
+                own["doc_count_error_upper_bound"] = 0 if is_exact else cutoffs - bucket.cutoffs
+            shown.append(own | await reduce_all(self.children, bucket.parts, round_))
+        others = sum(it.count for it in buckets.values()) + sum(it["other"] for _, it in parts)
+        return {
+            "doc_count_error_upper_bound": 0 if is_exact else cutoffs,
+            "sum_other_doc_count": others,
+            "buckets": shown,
+        }
+
+    def _listed(self, buckets: dict[Any, Bucket]) -> dict[Any, Bucket]:
+        """Apply `include` and `exclude`."""
+        if not self._lists:
+            return buckets
+        if self._sets is None:
+            field = self.field
+            self._sets = {
+                name: {field.convert(it, self.now_ms) if field else it for it in given}
+                for name, given in self._lists.items()
+            }
+        keys = buckets.keys() & self._sets["include"] if "include" in self._sets else buckets.keys()
+        return {key: buckets[key] for key in keys - self._sets.get("exclude", set())}
+
+    def _is_proven(self, buckets: dict[Any, Bucket], chosen: list[Any], cutoffs: int) -> bool:
+        """Whether the chosen counts are complete, and no other term can reach the least of them."""
+        least = buckets[chosen[-1]].count if len(chosen) == self._size else self._count_min
+        # A chosen term with a missing part also fails this test.
+        incomplete = (it for it in buckets.values() if it.cutoffs < cutoffs)
+        return cutoffs < least and all(it.count + cutoffs - it.cutoffs < least for it in incomplete)
+
+    def _key(self, key: Any) -> Json:
+        if self.field and self.field.type == "boolean":
+            return {"key": key, "key_as_string": "true" if key else "false"}
+        dates = self.dates
+        return {"key": key, "key_as_string": dates.show(key)} if dates else {"key": key}

@@ -1,0 +1,106 @@
+"""The state of nodes and shard replicas, as the nodes themselves report it when asked."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.server.search.indexes.catalog import Index
+from phantomdb.server.search.shards.topology import Topology
+from phantomdb.server.search.values import Json
+
+#: A node that does not answer within this time counts as absent.
+ANSWER_S = 2.0
+COLOURS = ("green", "yellow", "red")
+
+
+@dataclass(frozen=True, slots=True)
+class Replica:
+    """A wanted or existing copy. `state` is `STARTED`, `INITIALIZING` or `UNASSIGNED`."""
+
+    node: int
+    state: str
+    is_leader: bool
+    documents: int = 0
+    deleted: int = 0
+    size_bytes: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Shard:
+    """A shard's replicas, the leader's first."""
+
+    index: Index
+    number: int
+    replicas: tuple[Replica, ...]
+    is_led: bool
+    is_moving: bool
+
+    @property
+    def started(self) -> list[Replica]:
+        """The replicas that can be searched."""
+        return [it for it in self.replicas if it.state == "STARTED"]
+
+    @property
+    def colour(self) -> str:
+        """Red if it cannot be searched, and yellow if a copy is missing."""
+        if not self.is_led or not self.started:
+            return "red"
+        return "green" if len(self.started) == len(self.replicas) else "yellow"
+
+
+def worst(shards: Sequence[Shard]) -> str:
+    """Return the colour of several shards."""
+    return max((it.colour for it in shards), key=COLOURS.index, default="green")
+
+
+async def ask_nodes(topology: Topology) -> dict[int, Json]:
+    """Return the status of each node that answers, by id."""
+    answers = {}
+
+    async def ask(node: int) -> None:
+        with suppress(PhantomError):
+            answers[node] = await topology.call(node, "status", {})
+
+    with trio.move_on_after(ANSWER_S):
+        async with trio.open_nursery() as nursery:
+            for node in topology.nodes:
+                nursery.start_soon(ask, node)
+    return dict(sorted(answers.items()))
+
+
+def shards_of(topology: Topology, indexes: Sequence[Index], nodes: dict[int, Json]) -> list[Shard]:
+    """Return the state of all shards of some indexes."""
+    local = {(n, it["group"], it["table"]): it for n, own in nodes.items() for it in own["indexes"]}
+    shards = []
+    for index in indexes:
+        for number, group in enumerate(index.groups):
+            leader, replicas = topology.leader(group), []
+            wanted, holders = set(topology.wanted(group)), set(topology.holders(group))
+            for node in wanted | holders:
+                status = local.get((node, group, index.oid))
+                if status and status["is_ready"]:
+                    sizes = status["documents"], status["deleted"], status["size_bytes"]
+                    replicas.append(Replica(node, "STARTED", node == leader, *sizes))
+                else:
+                    state = "INITIALIZING" if node in nodes else "UNASSIGNED"
+                    replicas.append(Replica(node, state, node == leader))
+            replicas.sort(key=lambda it: (not it.is_leader, it.node))
+            is_led = leader in nodes and topology.has_quorum(group)
+            shards.append(Shard(index, number, tuple(replicas), is_led, wanted != holders))
+    return shards
+
+
+def summary(shards: Sequence[Shard]) -> Json:
+    """Return the counts that `_cluster/health` shows for some shards."""
+    states = [replica.state for it in shards for replica in it.replicas]
+    return {
+        "status": worst(shards),
+        "active_primary_shards": sum(it.colour != "red" for it in shards),
+        "active_shards": states.count("STARTED"),
+        "relocating_shards": sum(it.is_moving for it in shards),
+        "initializing_shards": states.count("INITIALIZING"),
+        "unassigned_shards": states.count("UNASSIGNED"),
+    }

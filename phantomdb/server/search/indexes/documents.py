@@ -1,0 +1,213 @@
+"""Reads and writes the rows of documents, in statements that each go to one shard by key.
+
+`_seq_no` is drawn from the clock and grows with every write of a document, so it also differs after
+the document was deleted and written again. A write that depends on a row names its `_seq_no`.
+"""
+
+import json
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import lru_cache, partial
+from http import HTTPStatus
+from typing import Any
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.server.search.errors import SearchError, bad_mapping, translated
+from phantomdb.server.search.indexes.catalog import Index
+from phantomdb.server.search.indexes.sessions import Sessions
+from phantomdb.server.search.values import Json
+
+#: The most rows of a statement by key, and the bytes after which no more are added.
+BATCH_ROWS = 128
+BATCH_BYTES = 256 << 10
+#: How often an update is computed again after a concurrent write.
+_UPDATE_ATTEMPTS = 100
+_RETURNING = "RETURNING _id, _version, _seq_no"
+_REPLACE = """ON CONFLICT (_id) DO UPDATE SET _source = excluded._source,
+    _version = old._version + 1, _seq_no = greatest(old._seq_no + 1, excluded._seq_no)"""
+
+
+@dataclass(frozen=True, slots=True)
+class Document:
+    """A stored document; `source` is its JSON text."""
+
+    version: int
+    seq_no: int
+    source: str
+
+
+@dataclass(frozen=True, slots=True)
+class Update:
+    """The body of an update: the members to merge, and the document to create if there is none."""
+
+    changes: Json
+    upsert: Json | None
+    detects_noop: bool
+
+
+@dataclass(slots=True, eq=False)
+class Write:
+    """A write of one document: `index`, `create`, `update` or `delete`. Gets a result or error."""
+
+    action: str
+    index: str
+    id: str
+    source: bytes = b""
+    update: Update | None = None
+    if_seq_no: int | None = None
+    result: str = ""
+    version: int = 1
+    seq_no: int = 0
+    error: SearchError | None = None
+
+    @property
+    def status(self) -> int:
+        """The HTTP status of its outcome."""
+        if self.error:
+            return self.error.status
+        return {"created": 201, "not_found": 404}.get(self.result, 200)
+
+    def conflict(self, why: str) -> SearchError:
+        """Return the error for a condition that the document does not meet."""
+        reason = f"[{self.id}]: version conflict, {why}"
+        return SearchError(409, "version_conflict_engine_exception", reason, index=self.index)
+
+
+@lru_cache(maxsize=1_024)
+def _statement(action: str, table: str, count: int) -> str:
+    if action in ("get", "delete"):
+        where = f"WHERE _id IN ({', '.join(f'${at + 1}' for at in range(count))})"
+        if action == "get":
+            return f"SELECT _id, _version, _seq_no, _source FROM {table} {where}"
+        return f"DELETE FROM {table} {where} RETURNING _id, _version + 1, _seq_no + 1"
+    rows = ", ".join(f"(${2 * at + 2}, ${2 * at + 3}, 1, $1)" for at in range(count))
+    conflict = _REPLACE if action == "index" else "ON CONFLICT (_id) DO NOTHING"
+    columns = "_id, _source, _version, _seq_no"
+    return f"INSERT INTO {table} AS old ({columns}) VALUES {rows} {conflict} {_RETURNING}"
+
+
+def batches(writes: Sequence[Write]) -> Iterator[Sequence[Write]]:
+    """Cut writes into runs that fit one statement."""
+    start = size_bytes = 0
+    for at, write in enumerate(writes):
+        size_bytes += len(write.source)
+        if at > start and (at - start == BATCH_ROWS or size_bytes > BATCH_BYTES):
+            yield writes[start:at]
+            start, size_bytes = at, len(write.source)
+    yield writes[start:]
+
+
+@dataclass(frozen=True, slots=True)
+class Rows:
+    """One role's access to one index, for one request. `seq_no` is the least that it writes."""
+
+    sessions: Sessions
+    role: str
+    index: Index
+    seq_no: int = 0
+
+    async def get(self, ids: Sequence[str]) -> dict[str, Document]:
+        """Read at most `BATCH_ROWS` documents, best of one shard."""
+        text = _statement("get", self.index.table, len(ids))
+        result = await self.sessions.execute(self.role, text, *ids)
+        return {row[0]: Document(*row[1:]) for row in result.rows}
+
+    async def write_batch(self, writes: Sequence[Write]) -> None:
+        """Run unconditional writes of one action and distinct ids, and record their outcomes."""
+        try:
+            await self._write_batch(writes)
+        except PhantomError as failure:
+            error = translated(failure)
+            for write in writes:
+                if error.status == HTTPStatus.BAD_REQUEST and len(writes) > 1:
+                    await self.write_batch([write])  # A bad row must fail alone.
+                else:
+                    write.error = error
+
+    async def _write_batch(self, writes: Sequence[Write]) -> None:
+        action = writes[0].action
+        parameters: list[Any] = [it.id for it in writes]
+        if action != "delete":
+            parameters = [self.seq_no, *(part for it in writes for part in (it.id, it.source))]
+        text = _statement(action, self.index.table, len(writes))
+        result = await self.sessions.execute(self.role, text, *parameters)
+        written = {row[0]: row for row in result.rows}
+        for write in writes:
+            if row := written.get(write.id):
+                _, write.version, write.seq_no = row
+                existed = "deleted" if action == "delete" else "updated"
+                write.result = "created" if write.version == 1 else existed
+            elif action == "delete":
+                write.result = "not_found"
+            else:
+                write.error = write.conflict("document already exists")
+
+    async def write_one(self, write: Write, admit: Callable[[Write], Awaitable[None]]) -> None:
+        """Run an update or a conditional write. `admit` checks a new source against the mapping."""
+        try:
+            if write.update:
+                await self._update(write, write.update, partial(admit, write))
+            elif not await self._swap(write, write.if_seq_no or 0):
+                raise self._stale(write, (await self.get([write.id])).get(write.id))
+        except (SearchError, PhantomError) as error:
+            write.error = translated(error)
+
+    def _stale(self, write: Write, current: Document | None) -> SearchError:
+        now = f"current document has seqNo [{current.seq_no}]" if current else "no document found"
+        return write.conflict(f"required seqNo [{write.if_seq_no}], primary term [1]. {now}")
+
+    async def _swap(self, write: Write, seen: int) -> bool:
+        """Replace or delete a row if it still has the `_seq_no` that was `seen`."""
+        table, where = self.index.table, "WHERE _id = $1 AND _seq_no = $2"
+        parameters: list[Any] = [write.id, seen]
+        if write.action == "delete":
+            text = f"DELETE FROM {table} {where} RETURNING _id, _version + 1, _seq_no + 1"
+        else:
+            changes = "_source = $3, _version = _version + 1, _seq_no = $4"
+            text = f"UPDATE {table} SET {changes} {where} {_RETURNING}"
+            parameters += [write.source, max(seen + 1, self.seq_no)]
+        for row in (await self.sessions.execute(self.role, text, *parameters)).rows:
+            _, write.version, write.seq_no = row
+            write.result = "deleted" if write.action == "delete" else "updated"
+        return bool(write.result)
+
+    async def _update(
+        self, write: Write, update: Update, admit: Callable[[], Awaitable[None]]
+    ) -> None:
+        for _ in range(_UPDATE_ATTEMPTS):
+            current = (await self.get([write.id])).get(write.id)
+            if current is None and update.upsert is None:
+                reason = f"[{write.id}]: document missing"
+                raise SearchError(404, "document_missing_exception", reason, index=write.index)
+            if write.if_seq_no not in (None, current.seq_no if current else -1):
+                raise self._stale(write, current)
+            before, write.source = _updated(current, update)
+            if current and update.detects_noop and before == write.source:
+                write.result, write.version, write.seq_no = "noop", current.version, current.seq_no
+                return
+            await admit()
+            if current is None:
+                created = Write("create", write.index, write.id, write.source)
+                await self._write_batch([created])
+                write.result, write.seq_no = created.result, created.seq_no
+            if write.result or (current and await self._swap(write, current.seq_no)):
+                return
+        raise write.conflict("the document kept changing during the update")
+
+
+def _updated(current: Document | None, update: Update) -> tuple[bytes, bytes]:
+    """Return the source before and after an update. `json` keeps integers of any size exact."""
+    encode = partial(json.dumps, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
+    try:
+        if current is None:
+            return b"", encode(update.upsert).encode()
+        old = json.loads(current.source)
+        return encode(old).encode(), encode(_merged(old, update.changes)).encode()
+    except (ValueError, RecursionError) as error:
+        raise bad_mapping(f"failed to merge the update into the document: {error}") from None
+
+
+def _merged(old: object, new: object) -> object:
+    if isinstance(old, dict) and isinstance(new, dict):
+        return old | {key: _merged(old.get(key), value) for key, value in new.items()}
+    return new

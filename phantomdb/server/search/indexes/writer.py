@@ -1,0 +1,177 @@
+"""Runs the writes of one request: checks them, extends mappings, and batches them by shard.
+
+Each write succeeds or fails alone. Writes of one document take effect in the request's order.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import cast
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.core.search import Finding
+from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, translated
+from phantomdb.server.search.indexes.catalog import Catalog, Index
+from phantomdb.server.search.indexes.documents import Rows, Write, batches
+from phantomdb.server.search.indexes.lifecycle import Lifecycle
+from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.indexes.sessions import SUPERUSER, Sessions
+from phantomdb.server.search.pacing import Pacer
+from phantomdb.server.search.values import Scalar
+
+#: The largest document. A row has at most 4 MiB.
+DOCUMENT_BYTES_MAX = 4_000_000
+#: The statements of one request that run at once.
+_CONCURRENCY = 8
+#: How often a batch is checked against a mapping that others keep extending.
+_CHECKS_MAX = 4
+
+Job = Callable[[], Awaitable[None]]
+
+
+@dataclass(frozen=True, slots=True)
+class Writer:
+    """Writes for one request. `authorize` raises unless the caller may write to an index."""
+
+    catalog: Catalog
+    lifecycle: Lifecycle
+    sessions: Sessions
+    role: str
+    authorize: Callable[[Index], Awaitable[None]]
+    seq_no: int
+
+    async def run(self, writes: Sequence[Write]) -> None:
+        """Give each write that has no error yet its result or its error."""
+        await self.catalog.refresh()
+        pacer = Pacer()
+        by_index: defaultdict[str, list[Write]] = defaultdict(list)
+        for write in writes:
+            if write.error is None:
+                by_index[write.index].append(write)
+        # The n-th wave holds the n-th write of each document.
+        waves: defaultdict[int, list[Job]] = defaultdict(list)
+        for name, own in by_index.items():
+            try:
+                index = await self._prepare(name, own, pacer)
+            except (SearchError, PhantomError) as error:
+                _fail(own, translated(error))
+            else:
+                async for wave, job in self._jobs(index, own, pacer):
+                    waves[wave].append(job)
+        for wave in sorted(waves):
+            await _run_all(waves[wave])
+
+    async def _prepare(self, name: str, writes: list[Write], pacer: Pacer) -> Index:
+        if all(it.action == "delete" for it in writes):
+            return self.catalog.get(name)
+        index = await self.lifecycle.get_or_create(self.role, name)
+        await self._admit(name, [it for it in writes if it.action in ("index", "create")], pacer)
+        return index
+
+    async def _jobs(
+        self, index: Index, writes: list[Write], pacer: Pacer
+    ) -> AsyncIterator[tuple[int, Job]]:
+        rows = Rows(self.sessions, self.role, index, self.seq_no)
+        earlier: Counter[str] = Counter()
+        alike: defaultdict[tuple[int, int, str], list[Write]] = defaultdict(list)
+        for at, write in enumerate(writes):
+            if write.error is None:
+                wave = earlier.get(write.id, 0)
+                earlier[write.id] = wave + 1
+                if write.update or write.if_seq_no is not None:
+                    yield wave, partial(rows.write_one, write, self._admit_one)
+                else:
+                    alike[wave, index.shard_of(write.id), write.action].append(write)
+            if at % 256 == 0:
+                await pacer.pause()
+        # Shards take turns, so that all of their leaders are busy.
+        cut = [(n, key[0], it) for key, own in alike.items() for n, it in enumerate(batches(own))]
+        for _, wave, batch in sorted(cut, key=lambda it: it[0]):
+            yield wave, partial(rows.write_batch, batch)
+
+    async def _admit_one(self, write: Write) -> None:
+        await self._admit(write.index, [write], Pacer())
+        if write.error:
+            raise write.error
+
+    async def _admit(self, name: str, writes: Sequence[Write], pacer: Pacer) -> None:
+        """Fail the writes that break the mapping, and commit the fields that the others need."""
+        for write in writes:
+            if len(write.source) > DOCUMENT_BYTES_MAX:
+                write.error = illegal(f"a document has at most {DOCUMENT_BYTES_MAX} bytes")
+        index = self.catalog.get(name)
+        for _ in range(_CHECKS_MAX):
+            extension = _Extension(index.definition)
+            for batch in batches([it for it in writes if it.error is None]):
+                findings = index.checker.check([it.source for it in batch])
+                for write, finding in zip(batch, findings, strict=True):
+                    if finding is not None:
+                        extension.take(write, finding)
+                        await pacer.pause()
+                await pacer.pause()
+            if not extension.writes:
+                return
+            await self.authorize(index)
+            writes = extension.writes
+            index = await self.lifecycle.change(SUPERUSER, name, extension.apply)
+        _fail(
+            writes, SearchError(429, "rejected_execution_exception", "the mapping keeps changing")
+        )
+
+
+class _Extension:
+    """The new fields of some documents. The first document with a path decides its type."""
+
+    def __init__(self, definition: Definition) -> None:
+        self._base = self._extended = definition
+        self._values: dict[str, Scalar] = {}
+        #: The writes that need them, which must be checked again afterwards.
+        self.writes: list[Write] = []
+
+    def take(self, write: Write, finding: Finding) -> None:
+        try:
+            if finding.error:
+                raise bad_mapping(f"{finding.error} in document with id '{write.id}'")
+            wanted = {path: it for path, it in finding.unmapped if self._base.is_wanted(path)}
+            new = {
+                path: cast("Scalar", it) for path, it in wanted.items() if path not in self._values
+            }
+            if new:
+                self._extended = self._extended.with_values(new)
+                self._values |= new
+        except SearchError as error:
+            write.error = error
+        else:
+            if wanted:
+                self.writes.append(write)
+
+    def apply(self, newest: Definition) -> Definition:
+        """Add the fields to the newest definition. Those that conflict fail at the next check."""
+        if newest is self._base:
+            return self._extended
+        with suppress(SearchError):
+            return newest.with_values(self._values)
+        return newest
+
+
+def _fail(writes: Sequence[Write], error: SearchError) -> None:
+    for write in writes:
+        write.error = write.error or error
+
+
+async def _run_all(jobs: Sequence[Job]) -> None:
+    async def work(pending: Iterator[Job]) -> None:
+        for job in pending:
+            await job()
+
+    if len(jobs) == 1:
+        return await jobs[0]()
+    pending = iter(jobs)
+    async with trio.open_nursery() as nursery:
+        for _ in range(min(_CONCURRENCY, len(jobs))):
+            nursery.start_soon(work, pending)
+    return None

@@ -1,0 +1,205 @@
+"""The order of hits: its compilation for an index, and the merging of the shards' hits.
+
+The order is total: hits that tie on all keys are ordered by index name, then by `_id`. The keys
+`_doc` and `_shard_doc` mean that last step, and their value is `index/id`. Scrolls and points in
+time append it, so that a page never ends in the middle of a tie.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, NamedTuple, Self
+
+from phantomdb.server.search import values
+from phantomdb.server.search.dates import DateFormat, date_format
+from phantomdb.server.search.errors import SearchError, illegal
+from phantomdb.server.search.indexes.mapping import Field
+from phantomdb.server.search.pacing import Pacer
+from phantomdb.server.search.query.compiler import Compiler
+from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
+
+KEYS_MAX = 16
+_OPTIONS = ("order", "mode", "missing", "unmapped_type", "format")
+_TIEBREAKS = ("_doc", "_shard_doc")
+
+
+class Hit(NamedTuple):
+    """A hit, with one value in `keys` for each key of the order; `None` if the field is missing."""
+
+    index_name: str
+    id: str
+    score: float | None
+    keys: list[Any]
+    version: int
+    seq_no: int
+    source: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class _Exact:
+    """A value in the core's terms, which is never mistaken for the marker of a missing one."""
+
+    value: object
+
+
+@dataclass(frozen=True, slots=True)
+class SortKey:
+    """One key: a field's name, `_score` or `_id`."""
+
+    name: str
+    is_descending: bool
+    takes_max: bool = False
+    missing: values.Scalar = "_last"
+    may_be_unmapped: bool = False
+    format: DateFormat | None = None
+
+    @property
+    def is_field(self) -> bool:
+        """Whether it sorts by a field of the mapping."""
+        return self.name not in ("_score", "_id")
+
+    def shown_missing(self, field: Field) -> str | int | None:
+        """Return the value that Elasticsearch shows for a document without the field."""
+        is_greatest = (self.missing == "_first") == self.is_descending
+        if field.is_real:
+            return "Infinity" if is_greatest else "-Infinity"
+        return None if field.is_string else LONG_MAX if is_greatest else LONG_MIN
+
+    def show(self, value: Any, field: Field | None) -> object:
+        """Return a hit's value as the reply has it."""
+        if field is None:
+            return value
+        if value is None:
+            return self.shown_missing(field)
+        if field.type == "float":
+            texts = (f"{value:.{digits}g}" for digits in range(6, 18))
+            return next(it for it in map(float, texts) if values.single_precision(it) == value)
+        return self.format.show(value) if self.format and field.type == "date" else value
+
+    def read(self, value: object, compiler: Compiler) -> object:
+        """Return a value of `search_after` in the core's terms."""
+        if isinstance(value, _Exact):
+            is_mapped = not self.is_field or self.name in compiler.fields
+            return value.value if is_mapped else self.read(value.value, compiler)
+        if not self.is_field:
+            read = values.number if self.name == "_score" else values.text
+            return read(value, "search_after")
+        field = compiler.fields.get(self.name)
+        if value is None or (field and value == self.shown_missing(field)):
+            return None
+        if field is None:
+            raise illegal(f"cannot page by [{self.name}], which [{compiler.index}] does not map")
+        if isinstance(value, int) and field.type in ("date", "boolean"):
+            return values.integer(int(value), self.name, LONG_MIN, LONG_MAX)
+        return field.convert(value, compiler.now_ms, format_=self.format)
+
+    def compile(self, compiler: Compiler) -> Json | None:
+        """Return the core's form, or `None` if the index lacks the field."""
+        if not self.is_field:
+            return {"by": self.name[1:], "desc": self.is_descending}
+        field = compiler.fields.get(self.name)
+        if field is None:
+            if self.may_be_unmapped:
+                return None
+            reason = f"No mapping found for [{self.name}] in order to sort on"
+            raise SearchError(400, "query_shard_exception", reason, index=compiler.index)
+        check_has_column(field)
+        compiled = {"by": "field", "field": field.position, "desc": self.is_descending}
+        if self.missing not in ("_first", "_last"):
+            compiled["missing"] = field.convert(self.missing, compiler.now_ms)
+        return compiled | {"max": self.takes_max, "missing_first": self.missing == "_first"}
+
+
+def check_has_column(field: Field) -> None:
+    """Raise a 400 for a field that cannot be sorted or aggregated."""
+    if field.type == "text":
+        raise illegal(
+            f"Text fields cannot be sorted or aggregated. Use a keyword field instead of "
+            f"[{field.name}], such as [{field.name}.keyword]."
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """The keys of a request, and whether the value `index/id` follows them."""
+
+    keys: tuple[SortKey, ...] = (SortKey("_score", is_descending=True),)
+    has_tiebreak: bool = False
+    #: Whether hits show their sort values.
+    is_shown: bool = False
+    shows_tiebreak: bool = True
+
+    @classmethod
+    def read(cls, given: object) -> Self:
+        """Read `sort`."""
+        keys = [_read_key(it) for it in values.one_or_many(given, "sort", KEYS_MAX)]
+        for at, key in enumerate(keys):
+            if key.name in _TIEBREAKS:
+                if key.is_descending:
+                    raise illegal(f"sorting by [{key.name}] in descending order is not supported")
+                return cls(tuple(keys[:at]), has_tiebreak=True, is_shown=True)
+        is_default = [(it.name, it.is_descending) for it in keys] in ([], [("_score", True)])
+        return cls() if is_default else cls(tuple(keys), is_shown=True)
+
+    def position(self, hit: Hit) -> list[Any]:
+        """Return the `search_after` that resumes behind a hit."""
+        return [*map(_Exact, hit.keys), f"{hit.index_name}/{hit.id}"]
+
+    def show(self, hit: Hit, fields: dict[str, Field]) -> list[object]:
+        """Return a hit's `sort`."""
+        shown = [k.show(it, fields.get(k.name)) for k, it in zip(self.keys, hit.keys, strict=True)]
+        is_longer = self.has_tiebreak and self.shows_tiebreak
+        return [*shown, f"{hit.index_name}/{hit.id}"] if is_longer else shown
+
+    def compile(self, compiler: Compiler, after: Sequence[object] | None) -> tuple[Json, list[int]]:
+        """Return the core's `sort` and `after`, and the positions of keys that the index lacks."""
+        compiled = [key.compile(compiler) for key in self.keys]
+        absent = [at for at, it in enumerate(compiled) if it is None]
+        sort, by_id = [it for it in compiled if it], {"by": "id"}
+        if after is None:
+            return {"sort": sort or [by_id]}, absent
+        count = len(self.keys)
+        if len(after) not in ({count, count + 1} - {0} if self.has_tiebreak else {count}):
+            raise illegal(f"search_after has {len(after)} value(s) but sort has {count}.")
+        read = [key.read(it, compiler) for key, it in zip(self.keys, after, strict=False)]
+        read = [it for at, it in enumerate(read) if at not in absent]
+        if len(after) > count:
+            index, has_slash, last = values.text(after[-1], "search_after").partition("/")
+            if not has_slash:
+                raise illegal("the last value of search_after must come from a hit's [sort]")
+            if compiler.index >= index:
+                # In a later index all ties still follow, and every id is greater than "".
+                sort, read = [*sort, by_id], [*read, last if compiler.index == index else ""]
+        return ({"sort": sort, "after": read} if sort else {"size": 0, "skip": 0}), absent
+
+    async def sort(self, hits: list[Hit], pacer: Pacer) -> None:
+        """Sort hits in place, by stable passes from the last key to the first."""
+        hits.sort()  # By index and id, which are unique together.
+        with suppress(TypeError):
+            for at, key in reversed(list(enumerate(self.keys))):
+                await pacer.pause()
+                present = [it for it in hits if it.keys[at] is not None]
+                missing = [it for it in hits if it.keys[at] is None]
+                present.sort(key=lambda it, at=at: it.keys[at], reverse=key.is_descending)  # type: ignore[misc]
+                hits[:] = missing + present if key.missing == "_first" else present + missing
+            return
+        raise illegal(
+            "cannot sort by a field that is a string in one index and a number in another"
+        )
+
+
+def _read_key(given: object) -> SortKey:
+    name, options = (given, {}) if isinstance(given, str) else values.only_member(given, "sort")
+    options = {"order": options} if isinstance(options, str) else options
+    options = values.members(options, "sort", _OPTIONS)
+    default = "desc" if name == "_score" else "asc"
+    order = values.choice(options.get("order", default), "order", ("asc", "desc"))
+    mode = options.get("mode", "max" if order == "desc" else "min")
+    return SortKey(
+        name,
+        order == "desc",
+        values.choice(mode, "mode", ("min", "max")) == "max",
+        values.scalar(options.get("missing", "_last"), "missing"),
+        "unmapped_type" in options,
+        date_format(values.text(options["format"], "format")) if "format" in options else None,
+    )

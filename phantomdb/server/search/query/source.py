@@ -1,0 +1,143 @@
+"""Selects the parts of `_source` that a request includes and does not exclude."""
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Self
+
+from phantomdb.server.search import values
+from phantomdb.server.search.pacing import Pacer
+
+PATTERNS_MAX = 256
+PARAMETERS = ("_source", "_source_includes", "_source_excludes")
+#: Longer than any document. More text, such as a scroll's page, is parsed a level at a time.
+_PARSED_BYTES_MAX = 4 << 20
+_NOTHING = object()
+_SCALARS = (str, int, float, type(None))
+_STARS = re.compile(r"\*+")
+
+
+@dataclass(frozen=True)
+class SourceFilter:
+    """Patterns of dotted paths. No `includes` means everything."""
+
+    is_wanted: bool = True
+    includes: tuple[str, ...] = ()
+    excludes: tuple[str, ...] = ()
+
+    @classmethod
+    def read(cls, given: object, parameters: Mapping[str, str]) -> Self:
+        """Read the `_source` of a body, which those of the URL's `parameters` override."""
+        if (text := parameters.get("_source")) is not None:
+            given = {"": True, "true": True, "false": False}.get(text, text.split(","))
+        if isinstance(given, bool):
+            is_wanted, options = given, {}
+        else:
+            known = ("includes", "excludes", "include", "exclude")
+            whole = given if isinstance(given, dict) else {"includes": given}
+            is_wanted, options = True, values.members(whole, "_source", known)
+        patterns = []
+        for name in ("includes", "excludes"):
+            own = options.get(name, options.get(name[:-1], []))
+            own = text.split(",") if (text := parameters.get(f"_source_{name}")) else own
+            listed = values.one_or_many(own, name, PATTERNS_MAX)
+            patterns.append(tuple(values.text(it, name) for it in listed))
+        return cls(is_wanted, *patterns)
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether it keeps everything."""
+        return not self.includes and not self.excludes
+
+    async def apply(self, source: str) -> object:
+        """Return what to show of a document, for `values.dumps`."""
+        return values.raw(source) if self.is_whole else await self.select(values.raw(source))
+
+    async def select(self, value: object) -> object:
+        """Return what to show of a value, whose parts may be `values.raw`."""
+        try:
+            selection = _Selection(*self._patterns)
+            kept = await selection.filter(value, "", is_included=not self.includes)
+        except (ValueError, RecursionError):
+            return {}  # Only SQL can store such a document.
+        return {} if kept is _NOTHING else kept
+
+    @cached_property
+    def _patterns(self) -> "tuple[_Patterns, _Patterns]":
+        return _Patterns(self.includes), _Patterns(self.excludes)
+
+
+class _Patterns:
+    """Patterns, prepared for matching many paths."""
+
+    def __init__(self, patterns: tuple[str, ...]) -> None:
+        self.is_empty = not patterns
+        self._exact = frozenset(it for it in patterns if "*" not in it)
+        self._parents = tuple(f"{it}." for it in patterns)
+        self._split = [_STARS.split(it) for it in patterns if "*" in it]
+        self._heads = tuple(parts[0] for parts in self._split)
+
+    def covers(self, path: str) -> bool:
+        """Whether a pattern matches the path, or names one of its parents."""
+        if path in self._exact or path.startswith(self._parents):
+            return True
+        return path.startswith(self._heads) and any(
+            values.has_parts(path, parts) for parts in self._split if parts[1] in path
+        )
+
+    def may_cover_below(self, path: str) -> bool:
+        """Whether a pattern could cover a member of the object at a path."""
+        below = f"{path}."
+        return below.startswith(self._heads) or any(it.startswith(below) for it in self._parents)
+
+
+class _Selection:
+    """One walk through a value."""
+
+    def __init__(self, includes: _Patterns, excludes: _Patterns) -> None:
+        self._includes = includes
+        self._excludes = excludes
+        self._pacer = Pacer()
+
+    async def filter(self, value: object, path: str, *, is_included: bool) -> object:
+        if is_included and self._excludes.is_empty:
+            return value
+        kept: list[object] | dict[str, object]
+        if isinstance(value, list | tuple):
+            kept = []
+            for inner in value:
+                await self._pacer.pause()
+                if (
+                    part := await self.filter(inner, path, is_included=is_included)
+                ) is not _NOTHING:
+                    kept.append(part)
+        elif isinstance(value, dict):
+            kept = {}
+            for name, inner in value.items():
+                await self._pacer.pause()
+                part = await self._member(inner, f"{path}.{name}" if path else name, is_included)
+                if part is not _NOTHING:
+                    kept[name] = part
+        elif (text := values.raw_text(value)) is not None:
+            return await self._text(text, path, is_included=is_included)
+        else:
+            return value if is_included else _NOTHING
+        return kept if kept or is_included else _NOTHING
+
+    async def _member(self, value: object, path: str, is_included: bool) -> object:  # noqa: FBT001
+        if self._excludes.covers(path):
+            return _NOTHING
+        if is_included or self._includes.covers(path):
+            return await self.filter(value, path, is_included=True)
+        if isinstance(value, _SCALARS) or (path and not self._includes.may_cover_below(path)):
+            return _NOTHING
+        return await self.filter(value, path, is_included=False)
+
+    async def _text(self, text: memoryview, path: str, *, is_included: bool) -> object:
+        """Filter JSON text. `json` keeps integers of any size exact."""
+        if len(text) > _PARSED_BYTES_MAX:
+            return await self.filter(values.split(text), path, is_included=is_included)
+        kept = await self.filter(json.loads(str(text, "utf-8")), path, is_included=is_included)
+        return kept if kept is _NOTHING else values.raw(json.dumps(kept, allow_nan=False))

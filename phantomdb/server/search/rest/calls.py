@@ -1,0 +1,177 @@
+"""What a route gets, and how routes are declared and found."""
+
+import math
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from urllib.parse import parse_qsl, unquote
+
+import trio
+
+from phantomdb.base.budget import set_time_limit
+from phantomdb.base.world import Random
+from phantomdb.core import Node
+from phantomdb.server.admin.search_metrics import SearchMetrics
+from phantomdb.server.search import values
+from phantomdb.server.search.coordinator import Coordinator
+from phantomdb.server.search.cursors import Cursors
+from phantomdb.server.search.errors import SearchError, illegal, no_index
+from phantomdb.server.search.indexes.catalog import Catalog, Index
+from phantomdb.server.search.indexes.lifecycle import Lifecycle
+from phantomdb.server.search.indexes.sessions import Sessions
+from phantomdb.server.search.rest.access import Access
+from phantomdb.server.search.shards.executor import QueryExecutor
+from phantomdb.server.search.shards.topology import Topology
+from phantomdb.server.search.values import Json
+
+#: The largest body that is parsed as one JSON value, which cannot be done in slices.
+JSON_BYTES_MAX = 4 << 20
+PATTERNS_MAX = 256
+#: Parameters of every route, and of the routes that take patterns of indexes.
+COMMON = ("pretty", "human", "error_trace", "filter_path")
+OF_PATTERNS = ("ignore_unavailable", "allow_no_indices", "expand_wildcards")
+#: Parameters about waiting for Elasticsearch's master or replicas. A majority is always awaited.
+OF_WAITING = ("timeout", "master_timeout", "cluster_manager_timeout", "wait_for_active_shards")
+
+
+@dataclass(frozen=True, slots=True)
+class Services:
+    """The parts of a node that routes use."""
+
+    node: Node
+    catalog: Catalog
+    sessions: Sessions
+    lifecycle: Lifecycle
+    access: Access
+    topology: Topology
+    executor: QueryExecutor
+    coordinator: Coordinator
+    cursors: Cursors
+    metrics: SearchMetrics
+    random: Random
+    now_ms: Callable[[], int]
+
+
+@dataclass(slots=True)
+class Call:
+    """A request of an authenticated role. A route may set the reply's `status` and `headers`."""
+
+    services: Services
+    role: str
+    method: str
+    #: The path's segment with the indexes, and its last segment if that is variable.
+    index: str
+    name: str
+    parameters: dict[str, str]
+    body: bytes
+    #: When it arrived, on trio's clock.
+    began: float
+    #: If set, a spent budget leaves the outcome unknown.
+    may_have_written: bool = False
+    status: int = 200
+    headers: list[tuple[str, str]] = field(default_factory=list)
+
+    def allow(self, seconds: float) -> None:
+        """Set the request's deadline to so many seconds from now."""
+        set_time_limit(round(trio.current_time() - self.began, 1) + seconds)
+
+    def begin_writing(self) -> None:
+        """Lift the deadline: stopping halfway helps nobody, and each statement has its own."""
+        self.may_have_written = True
+        self.allow(math.inf)
+
+    def json(self, known: Sequence[str] | None = None) -> Json:
+        """Return the body, an object with `known` keys. No body counts as an empty object."""
+        return values.members(parse(self.body) if self.body.strip() else {}, "body", known)
+
+    def flag(self, name: str, *, default: bool = False) -> bool:
+        """Return a boolean parameter."""
+        return values.boolean(self.parameters[name], name) if name in self.parameters else default
+
+    async def indexes(self, text: str | None = None, *, is_fresh: bool = True) -> list[Index]:
+        """Return the indexes that the path names, or `text`. None means all of them."""
+        named = (self.index if text is None else text) or "_all"
+        patterns = values.array(named.split(","), "index", PATTERNS_MAX)
+        if is_fresh:
+            await self.services.catalog.refresh()
+        skips_missing = self.flag("ignore_unavailable")
+        found = await self.services.catalog.resolve(patterns, skips_missing=skips_missing)
+        if not found and not self.flag("allow_no_indices", default=True):
+            raise no_index(named)
+        return found
+
+
+def parse(text: bytes) -> object:
+    """Parse a body or one of its lines."""
+    if len(text) > JSON_BYTES_MAX:
+        raise SearchError(413, "illegal_argument_exception", "a JSON value has at most 4 MiB")
+    return values.loads(text)
+
+
+def lines(body: bytes) -> Iterator[bytes]:
+    """Yield the lines of newline-delimited JSON, which must end with a newline."""
+    if not body.endswith(b"\n"):
+        raise illegal("The request must have a body that is terminated by a newline [\\n]")
+    start = 0
+    while start < len(body):
+        end = body.index(b"\n", start)
+        yield body[start:end].strip()
+        start = end + 1
+
+
+#: Returns the body of the reply: text for `_cat`, or a value for JSON.
+Handler = Callable[[Call], Awaitable[object]]
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """A handler, with the parameters that it reads."""
+
+    handler: Handler
+    parameters: frozenset[str]
+
+
+class Router:
+    """Routes by path and method. In a path, `{index}` comes first, and `*` last."""
+
+    def __init__(self) -> None:
+        self._routes: dict[tuple[str, ...], dict[str, Route]] = {}
+
+    def add(self, methods: str, paths: str, handler: Handler, *parameters: str) -> None:
+        """Add a handler for several methods and paths, each separated by spaces."""
+        route = Route(handler, frozenset((*COMMON, *parameters)))
+        for path in paths.split():
+            by_method = self._routes.setdefault(tuple(filter(None, path.split("/"))), {})
+            by_method |= dict.fromkeys(methods.split(), route)
+
+    def find(self, method: str, path: str) -> tuple[Route, str, str]:
+        """Return a request's route, and its segments `{index}` and `*`. Raises a 400 or a 405."""
+        try:
+            parts = [unquote(it, errors="strict") for it in path.split("/") if it]
+        except UnicodeDecodeError:
+            raise illegal("the path is not UTF-8") from None
+        has_index = bool(parts) and (parts[0] == "_all" or not parts[0].startswith("_"))
+        shape = ("{index}", *parts[1:]) if has_index else tuple(parts)
+        by_method, name = self._routes.get(shape) if shape[-1:] != ("*",) else None, ""
+        if by_method is None and len(parts) > 1:
+            by_method, name = self._routes.get((*shape[:-1], "*")), parts[-1]
+        uri = f"uri [{values.shown(path)}] and method [{method}]"
+        if by_method is None:
+            raise illegal(f"no handler found for {uri}")
+        route = by_method.get("GET" if method == "HEAD" else method)
+        if route is None:
+            reason = f"Incorrect HTTP method for {uri}, allowed: [{', '.join(by_method)}]"
+            raise SearchError(405, "illegal_argument_exception", reason)
+        return route, parts[0] if has_index else "", name
+
+
+def read_parameters(query: str, route: Route) -> dict[str, str]:
+    """Parse a query string; raises a 400 for a parameter that the route does not read."""
+    try:
+        parameters = (
+            dict(parse_qsl(query, keep_blank_values=True, errors="strict")) if query else {}
+        )
+    except UnicodeDecodeError:
+        raise illegal("the query string is not UTF-8") from None
+    for name in parameters.keys() - route.parameters:
+        raise illegal(f"request contains unrecognized parameter: [{values.shown(name)}]")
+    return parameters

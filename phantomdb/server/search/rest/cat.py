@@ -1,0 +1,161 @@
+"""`_cat`: tables of the cluster's state, as aligned text or as JSON."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
+
+from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.server.search import health, values
+from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.rest import cluster
+from phantomdb.server.search.rest.calls import Call, Router
+
+_PARAMETERS = (
+    "format",
+    "v",
+    "h",
+    "s",
+    "bytes",
+    "local",
+    "master_timeout",
+    "cluster_manager_timeout",
+)
+_UNITS = ("b", "kb", "mb", "gb", "tb", "pb")
+_KIB = 1_024
+
+
+class _Size(int):
+    """A number of bytes, which is shown with a unit."""
+
+    __slots__ = ()
+
+
+Row = Sequence[str | int | None]
+
+
+@dataclass(frozen=True, slots=True)
+class _Table:
+    columns: str
+    rows: Callable[[Call], Awaitable[list[Row]]]
+    takes_indexes: bool = False
+
+
+def add_routes(router: Router) -> None:
+    """Add this module's routes."""
+    router.add("GET", "/_cat", _list)
+    for name, table in _TABLES.items():
+        paths = f"/_cat/{name} /_cat/{name}/*" if table.takes_indexes else f"/_cat/{name}"
+        router.add("GET", paths, partial(_show, table), *_PARAMETERS)
+
+
+async def _list(_call: Call) -> str:
+    return "".join(f"/_cat/{name}\n" for name in _TABLES)
+
+
+async def _health(call: Call) -> list[Row]:
+    it, now_s = await cluster.look(call), call.services.now_ms() // 1_000
+    names = """cluster_name status number_of_nodes number_of_data_nodes active_shards
+        active_primary_shards relocating_shards initializing_shards unassigned_shards"""
+    time, share = datetime.fromtimestamp(now_s, UTC), it["active_shards_percent_as_number"]
+    return [(now_s, f"{time:%H:%M:%S}", *(it[name] for name in names.split()), f"{share:.1f}%")]
+
+
+async def _nodes(call: Call) -> list[Row]:
+    topology, rows = call.services.topology, []
+    for node, status in (await health.ask_nodes(topology)).items():
+        address = status["address"] or None
+        host = address and address.rpartition(":")[0].strip("[]")
+        mark = "*" if node == topology.leader(SYSTEM_GROUP) else "-"
+        rows.append((node, host, address, "dm", mark, mark, topology.name_of(node)))
+    return list(rows)
+
+
+async def _master(call: Call) -> list[Row]:
+    return [(it[0], it[1], it[1], it[-1]) for it in await _nodes(call) if it[4] == "*"]
+
+
+async def _look(call: Call) -> list[health.Shard]:
+    indexes, topology = await call.indexes(call.name), call.services.topology
+    return health.shards_of(topology, indexes, await health.ask_nodes(topology))
+
+
+async def _indices(call: Call) -> list[Row]:
+    shards, rows = await _look(call), []
+    for index in dict.fromkeys(it.index for it in shards):
+        own = [it for it in shards if it.index is index]
+        first = [it.started[0] for it in own if it.started]
+        copies = max(len(call.services.topology.wanted(group)) for group in index.groups)
+        counts = sum(it.documents for it in first), sum(it.deleted for it in first)
+        stored = sum(replica.size_bytes for it in own for replica in it.replicas)
+        sizes = _Size(stored), _Size(sum(it.size_bytes for it in first))
+        names = health.worst(own), "open", index.name, index.oid
+        rows.append((*names, len(own), copies - 1, *counts, *sizes))
+    return list(rows)
+
+
+async def _shards(call: Call) -> list[Row]:
+    rows: list[Row] = []
+    for shard in await _look(call):
+        for at, it in enumerate(shard.replicas):
+            sizes = (it.documents, _Size(it.size_bytes)) if it.state == "STARTED" else (None, None)
+            node = call.services.topology.name_of(it.node)
+            rows.append(
+                (shard.index.name, shard.number, "r" if at else "p", it.state, *sizes, node)
+            )
+    return rows
+
+
+_TABLES = {
+    "health": _Table(
+        "epoch timestamp cluster status node.total node.data shards pri relo init unassign "
+        "active_shards_percent",
+        _health,
+    ),
+    "nodes": _Table("id ip http_address node.role master cluster_manager name", _nodes),
+    "master": _Table("id host ip node", _master),
+    "cluster_manager": _Table("id host ip node", _master),
+    "indices": _Table(
+        "health status index uuid pri rep docs.count docs.deleted store.size pri.store.size",
+        _indices,
+        takes_indexes=True,
+    ),
+    "shards": _Table("index shard prirep state docs store node", _shards, takes_indexes=True),
+}
+
+
+def _text(value: str | int | None, unit: str | None) -> str | None:
+    if not isinstance(value, _Size):
+        return None if value is None else str(value)
+    if unit:
+        return str(value // _KIB ** _UNITS.index(unit))
+    power = min(max(value.bit_length() - 1, 0) // 10, len(_UNITS) - 1)
+    return f"{value / _KIB**power:.1f}".removesuffix(".0") + _UNITS[power]
+
+
+def _position(columns: Sequence[str], name: str) -> int:
+    if name not in columns:
+        raise illegal(f"unknown column [{values.shown(name)}]; there are [{', '.join(columns)}]")
+    return columns.index(name)
+
+
+async def _show(table: _Table, call: Call) -> object:
+    columns, given = table.columns.split(), call.parameters
+    chosen = given["h"].split(",") if "h" in given else columns
+    positions = [_position(columns, name) for name in chosen]
+    unit = values.choice(given["bytes"], "bytes", _UNITS) if "bytes" in given else None
+    is_json = (
+        values.choice(given.get("format", "text"), "format", ("text", "txt", "json")) == "json"
+    )
+    rows = await table.rows(call)
+    for key in reversed(given["s"].split(",") if "s" in given else []):
+        name, _, order = key.partition(":")
+        at = _position(columns, name)
+        is_descending = values.choice(order or "asc", "s", ("asc", "desc")) == "desc"
+        rows.sort(key=lambda it, at=at: (it[at] is not None, it[at]), reverse=is_descending)  # type: ignore[misc]
+    texts = [[_text(row[at], unit) for at in positions] for row in rows]
+    if is_json:
+        return [dict(zip(chosen, row, strict=True)) for row in texts]
+    cells = [chosen] * call.flag("v") + [[it or "" for it in row] for row in texts]
+    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    return "".join(" ".join(map(str.ljust, row, widths)).rstrip() + "\n" for row in cells)

@@ -1,0 +1,140 @@
+"""Routes about the cluster: `/`, `_cluster/health` and `_nodes`."""
+
+import operator
+import re
+from importlib.metadata import version
+
+import trio
+
+from phantomdb.base.budget import REQUEST_S
+from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.server.search import health, values
+from phantomdb.server.search.errors import SearchError, illegal
+from phantomdb.server.search.query.request import TIMEOUT_MAX_S
+from phantomdb.server.search.rest.calls import Call, Router
+from phantomdb.server.search.values import Json
+
+#: The release of Elasticsearch whose API this is. Clients choose their dialect by it.
+COMPATIBLE_VERSION = "8.19.0"
+CLUSTER_NAME = "phantomdb"
+_SOFTWARE = version("phantomdb")
+_LOOK_S = 0.1
+_COMPARISONS = {
+    "": operator.eq,
+    ">=": operator.ge,
+    "<=": operator.le,
+    ">": operator.gt,
+    "<": operator.lt,
+}
+_NODE_COUNT = re.compile(r"([<>]=?|)([0-9]{1,6})")
+
+
+def add_routes(router: Router) -> None:
+    """Add this module's routes."""
+    router.add("GET", "/", _root)
+    waits = ("status", "nodes", "no_relocating_shards", "no_initializing_shards")
+    others = ("timeout", "master_timeout", "cluster_manager_timeout", "level", "local")
+    paths = "/_cluster/health /_cluster/health/*"
+    router.add("GET", paths, _health, *others, *(f"wait_for_{it}" for it in waits))
+    router.add("GET", "/_nodes /_nodes/http /_nodes/_all /_nodes/_all/http", _nodes, "timeout")
+
+
+async def _root(call: Call) -> Json:
+    node = call.services.node
+    return {
+        "name": call.services.topology.name_of(node.id),
+        "cluster_name": CLUSTER_NAME,
+        "cluster_uuid": f"{node.cluster:x}",
+        "version": {
+            "number": COMPATIBLE_VERSION,
+            "distribution": "phantomdb",
+            "phantomdb": _SOFTWARE,
+            "build_flavor": "default",
+        },
+        "tagline": "You Know, for Search",
+    }
+
+
+async def look(call: Call, pattern: str = "") -> Json:
+    """Return the body of `_cluster/health`, without waiting."""
+    topology = call.services.topology
+    try:
+        indexes, is_missing = await call.indexes(pattern), False
+    except SearchError as error:
+        if error.kind != "index_not_found_exception":
+            raise
+        indexes, is_missing = [], True
+    nodes = await health.ask_nodes(topology)
+    shards = health.shards_of(topology, indexes, nodes)
+    counts = health.summary(shards)
+    has_leader = topology.leader(SYSTEM_GROUP) in nodes and topology.has_quorum(SYSTEM_GROUP)
+    wanted = sum(len(it.replicas) for it in shards)
+    body = {
+        "cluster_name": CLUSTER_NAME,
+        "status": "",
+        "timed_out": False,
+        "number_of_nodes": len(nodes),
+        "number_of_data_nodes": len(nodes),
+        "discovered_master": has_leader,
+        "discovered_cluster_manager": has_leader,
+        **counts,
+        "active_shards_percent_as_number": 100 * counts["active_shards"] / wanted
+        if wanted
+        else 100.0,
+    }
+    if is_missing or not has_leader:
+        body["status"] = "red"
+    if (
+        values.choice(call.parameters.get("level", "cluster"), "level", ("cluster", "indices"))
+        != "cluster"
+    ):
+        body["indices"] = {
+            index.name: health.summary([it for it in shards if it.index is index])
+            | {"number_of_shards": len(index.groups)}
+            for index in indexes
+        }
+    return body
+
+
+def _is_awaited_state(call: Call, body: Json) -> bool:
+    colour = values.choice(
+        call.parameters.get("wait_for_status", "red"), "wait_for_status", health.COLOURS
+    )
+    count = _NODE_COUNT.fullmatch(call.parameters.get("wait_for_nodes", ">0"))
+    if count is None:
+        raise illegal("[wait_for_nodes] must be a number, which may follow >, >=, < or <=")
+    counts = ("relocating_shards", "initializing_shards")
+    return (
+        not any(call.flag(f"wait_for_no_{it}") and body[it] for it in counts)
+        and health.COLOURS.index(body["status"]) <= health.COLOURS.index(colour)
+        and _COMPARISONS[count[1]](body["number_of_nodes"], int(count[2]))
+    )
+
+
+async def _health(call: Call) -> Json:
+    timeout_s = values.duration_ms(call.parameters.get("timeout", "30s"), "timeout") / 1_000
+    call.allow(min(timeout_s, TIMEOUT_MAX_S) + REQUEST_S)
+    while not _is_awaited_state(call, body := await look(call, call.name)):
+        if trio.current_time() >= call.began + min(timeout_s, TIMEOUT_MAX_S):
+            call.status, body["timed_out"] = 408, True
+            break
+        await trio.sleep(_LOOK_S)
+    return body
+
+
+async def _nodes(call: Call) -> Json:
+    topology = call.services.topology
+    answers, nodes = await health.ask_nodes(topology), {}
+    for node, status in answers.items():
+        own: Json = {
+            "name": topology.name_of(node),
+            "version": COMPATIBLE_VERSION,
+            "roles": ["data", "master"],
+        }
+        if address := status["address"]:
+            host = address.rpartition(":")[0].strip("[]")
+            own |= {"host": host, "ip": host, "http": {"publish_address": address}}
+        nodes[str(node)] = own
+    total = len(topology.nodes)
+    counts = {"total": total, "successful": len(nodes), "failed": total - len(nodes)}
+    return {"_nodes": counts, "cluster_name": CLUSTER_NAME, "nodes": nodes}

@@ -1,0 +1,290 @@
+"""Routes that write and read documents by id, one at a time or in bulk."""
+
+import base64
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
+
+import trio
+
+from phantomdb.base.budget import charge
+from phantomdb.base.errors import PhantomError
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import SearchError, illegal, invalid, translated
+from phantomdb.server.search.indexes.catalog import Index
+from phantomdb.server.search.indexes.documents import BATCH_ROWS, Document, Rows, Update, Write
+from phantomdb.server.search.indexes.writer import Writer
+from phantomdb.server.search.pacing import Pacer
+from phantomdb.server.search.query import source
+from phantomdb.server.search.query.source import SourceFilter
+from phantomdb.server.search.rest.calls import OF_WAITING, Call, Router, lines, parse
+from phantomdb.server.search.values import Json
+
+ID_BYTES_MAX = 512
+BULK_ITEMS_MAX = 200_000
+MGET_DOCUMENTS_MAX = 10_000
+#: The most bytes of documents in the reply to `_mget`.
+MGET_BYTES_MAX = 100 << 20
+_ACTIONS = ("index", "create", "update", "delete")
+_CONDITION = ("if_seq_no", "if_primary_term")
+_OF_ITEMS = frozenset(("_index", "_id", "retry_on_conflict", *_CONDITION))
+#: How many items are read or formatted between two pauses.
+_ITEMS_AT_ONCE = 128
+#: About the memory of an item and of its reply, without the document and the index's name.
+_ITEM_BYTES = 500
+
+
+def add_routes(router: Router) -> None:
+    """Add this module's routes."""
+    writing = (*OF_WAITING, "refresh")
+    reading = (*source.PARAMETERS, "refresh", "realtime", "preference")
+    router.add("PUT POST", "/{index}/_doc/*", _index, *writing, *_CONDITION, "op_type")
+    router.add("POST", "/{index}/_doc", _index, *writing, "op_type")
+    router.add("PUT POST", "/{index}/_create/*", partial(_write, "create"), *writing)
+    router.add("DELETE", "/{index}/_doc/*", partial(_write, "delete"), *writing, *_CONDITION)
+    updating = (*writing, *_CONDITION, "retry_on_conflict")
+    router.add("POST", "/{index}/_update/*", partial(_write, "update"), *updating)
+    router.add("PUT POST", "/_bulk /{index}/_bulk", _bulk, *writing)
+    router.add("GET", "/{index}/_doc/*", _get, *reading)
+    router.add("GET", "/{index}/_source/*", _get_source, *reading)
+    router.add("GET POST", "/_mget /{index}/_mget", _mget, *reading)
+
+
+def _checked_id(given: object) -> str:
+    text = values.text(given, "_id")
+    if not text or "\0" in text or len(text.encode()) > ID_BYTES_MAX:
+        raise invalid(f"an id has 1 to {ID_BYTES_MAX} bytes, and no NUL character")
+    return text
+
+
+def _complete(write: Write, options: Mapping[str, object], new_id: Callable[[], str]) -> None:
+    """Validate a write's id, condition and body. Raises the error that fails it."""
+    if "_id" in options:
+        write.id = _checked_id(options["_id"])
+    elif write.action in ("index", "create"):
+        write.id = new_id()
+    else:
+        raise invalid("id is missing")
+    if not write.index:
+        raise invalid("index is missing")
+    if "if_seq_no" in options or "if_primary_term" in options:
+        if write.action == "create" or not all(it in options for it in (*_CONDITION, "_id")):
+            raise invalid("[if_seq_no] needs [if_primary_term] and an id, and cannot create")
+        write.if_seq_no = values.integer(options["if_seq_no"], "if_seq_no", 0, values.LONG_MAX)
+        if values.integer(options["if_primary_term"], "if_primary_term", 1) != 1:
+            raise write.conflict("the primary term is always 1")
+    if write.action == "update":
+        write.update, write.source = _read_update(write.source), b""
+    elif write.action != "delete" and not write.source:
+        raise invalid("source is missing")
+
+
+def _read_update(text: bytes) -> Update:
+    body = values.members(parse(text), "update", ("doc", "upsert", "doc_as_upsert", "detect_noop"))
+    changes = values.members(values.required(body, "doc", "update"), "doc")
+    upsert = values.members(body["upsert"], "upsert") if "upsert" in body else None
+    is_upsert = values.boolean(body.get("doc_as_upsert", False), "doc_as_upsert")
+    detects_noop = values.boolean(body.get("detect_noop", True), "detect_noop")
+    return Update(changes, changes if is_upsert else upsert, detects_noop)
+
+
+def _new_id(call: Call) -> str:
+    return base64.urlsafe_b64encode(call.services.random.randbytes(15)).decode()
+
+
+async def _run(call: Call, writes: Sequence[Write]) -> None:
+    it = call.services
+    if "refresh" in call.parameters:
+        values.choice(
+            call.parameters["refresh"] or "true", "refresh", ("true", "false", "wait_for")
+        )
+
+    async def authorize(index: Index) -> None:
+        if not await it.access.has(call.role, "UPDATE", index):
+            await it.access.require(call.role, "INSERT", [index])
+
+    call.begin_writing()
+    seq_no = 1_000 * it.now_ms() + int(1_000 * it.random.random())
+    await Writer(it.catalog, it.lifecycle, it.sessions, call.role, authorize, seq_no).run(writes)
+    done = sum(write.result in ("created", "updated", "deleted") for write in writes)
+    it.metrics.counts["documents_written"] += done
+
+
+def _copies(call: Call, name: str) -> Json:
+    """Return a write's `_shards`: the copies of a shard, and the majority that surely has it."""
+    index = call.services.catalog.indexes.get(name)
+    total = len(call.services.topology.holders(index.groups[0])) if index else 1
+    return {"total": total, "successful": (total + 1) // 2, "failed": 0}
+
+
+def _outcome(write: Write, shards: Json) -> Json:
+    return {
+        "_index": write.index,
+        "_id": write.id,
+        "_version": write.version,
+        "result": write.result,
+        "_shards": dict.fromkeys(shards, 0) if write.result == "noop" else shards,
+        "_seq_no": write.seq_no,
+        "_primary_term": 1,
+    }
+
+
+async def _index(call: Call) -> Json:
+    action = values.choice(call.parameters.get("op_type", "index"), "op_type", _ACTIONS[:2])
+    return await _write(action, call)
+
+
+async def _write(action: str, call: Call) -> Json:
+    write = Write(action, call.index, "", b"" if action == "delete" else call.body.strip())
+    _complete(
+        write, call.parameters | ({"_id": call.name} if call.name else {}), partial(_new_id, call)
+    )
+    await _run(call, [write])
+    if write.error:
+        raise write.error
+    call.status = write.status
+    return _outcome(write, _copies(call, write.index))
+
+
+def _read_item(call: Call, number: int, line: bytes, rest: Iterator[bytes]) -> Write:
+    """Read one action of `_bulk`. An unreadable action line fails the whole request."""
+    action, options = values.only_member(parse(line), f"action {number}")
+    if action not in _ACTIONS or not isinstance(options, dict):
+        expected = f"expected one of [{', '.join(_ACTIONS)}] with an object"
+        raise illegal(f"Malformed action {number}, {expected} but found [{values.shown(action)}]")
+    name = options.get("_index", call.index)
+    write = Write(action, name if isinstance(name, str) else "", "")
+    if action != "delete":
+        write.source = next(rest, b"")
+    try:
+        if options.get("_id", "") is None:
+            del options["_id"]
+        _complete(write, options, partial(_new_id, call))
+        values.members(options, action, _OF_ITEMS)
+    except SearchError as error:
+        write.error = error
+    return write
+
+
+async def _bulk(call: Call) -> Json:
+    writes: list[Write] = []
+    pacer, rest = Pacer(), lines(call.body)
+    for at, line in enumerate(rest):
+        if line:
+            writes.append(_read_item(call, len(writes) + 1, line, rest))
+            charge(_ITEM_BYTES + 3 * len(writes[-1].index))
+        if at % _ITEMS_AT_ONCE == 0 or (writes and writes[-1].update):
+            await pacer.pause()
+        if len(writes) > BULK_ITEMS_MAX:
+            reason = f"a bulk request has at most {BULK_ITEMS_MAX} items"
+            raise SearchError(413, "illegal_argument_exception", reason)
+    if not writes:
+        raise invalid("no requests added")
+    await _run(call, writes)
+    shards = {name: _copies(call, name) for name in dict.fromkeys(it.index for it in writes)}
+    items = []
+    for start in range(0, len(writes), _ITEMS_AT_ONCE):
+        some = writes[start : start + _ITEMS_AT_ONCE]
+        items += [values.raw(values.dumps(_item(it, shards[it.index]))) for it in some]
+        await pacer.pause()
+    return {
+        "took": int(1_000 * (trio.current_time() - call.began)),
+        "errors": any(it.error for it in writes),
+        "items": items,
+    }
+
+
+def _item(write: Write, shards: Json) -> Json:
+    if write.error:
+        own: Json = {"_index": write.index, "_id": write.id or None, "error": write.error.cause()}
+    else:
+        own = _outcome(write, shards)
+    own["status"] = write.status
+    return {write.action: own}
+
+
+async def _found(index: str, name: str, document: Document | None, wanted: SourceFilter) -> Json:
+    shown: Json = {"_index": index, "_id": name}
+    if document is None:
+        return shown | {"found": False}
+    shown |= {"_version": document.version, "_seq_no": document.seq_no, "_primary_term": 1}
+    shown["found"] = True
+    return shown | {"_source": await wanted.apply(document.source)} if wanted.is_wanted else shown
+
+
+async def _rows(call: Call, name: str) -> Rows:
+    catalog = call.services.catalog
+    if name not in catalog.indexes:
+        await catalog.refresh()
+    return Rows(call.services.sessions, call.role, catalog.get(name))
+
+
+async def _get(call: Call) -> Json:
+    name, wanted = _checked_id(call.name), SourceFilter.read({}, call.parameters)
+    document = (await (await _rows(call, call.index)).get([name])).get(name)
+    call.status = 200 if document else 404
+    return await _found(call.index, name, document, wanted)
+
+
+async def _get_source(call: Call) -> object:
+    found = await _get(call)
+    if "_source" not in found:
+        reason = f"Document not found [{call.index}]/[{call.name}]"
+        raise SearchError(404, "resource_not_found_exception", reason)
+    return found["_source"]
+
+
+def _read_mget(call: Call) -> list[tuple[str, str, SourceFilter]]:
+    body = call.json(("docs", "ids"))
+    docs = [
+        *values.array(body.get("docs", []), "docs", MGET_DOCUMENTS_MAX),
+        *({"_id": it} for it in values.array(body.get("ids", []), "ids", MGET_DOCUMENTS_MAX)),
+    ]
+    if not docs:
+        raise invalid("no documents to get")
+    default, wanted = SourceFilter.read({}, call.parameters), []
+    for given in docs:
+        doc = values.members(given, "docs", ("_index", "_id", "_source"))
+        if not (index := values.text(doc.get("_index", call.index), "_index")):
+            raise invalid("index is missing")
+        own = SourceFilter.read(doc["_source"], {}) if "_source" in doc else default
+        wanted.append((index, _checked_id(values.required(doc, "_id", "docs")), own))
+    return wanted
+
+
+async def _mget(call: Call) -> Json:
+    wanted, pacer, catalog = _read_mget(call), Pacer(), call.services.catalog
+    await catalog.refresh()
+    by_shard: defaultdict[tuple[str, int], set[str]] = defaultdict(set)
+    for name, document_id, _ in wanted:
+        index = catalog.indexes.get(name)
+        by_shard[name, index.shard_of(document_id) if index else 0].add(document_id)
+    found: dict[tuple[str, str], Document | SearchError] = {}
+    size_bytes = 0
+    for (name, _), ids in by_shard.items():
+        listed = sorted(ids)
+        for some in (listed[at : at + BATCH_ROWS] for at in range(0, len(ids), BATCH_ROWS)):
+            try:
+                rows = Rows(call.services.sessions, call.role, catalog.get(name))
+                documents = await rows.get(some)
+                found |= {(name, key): it for key, it in documents.items()}
+                size_bytes += sum(len(it.source) for it in documents.values())
+            except (SearchError, PhantomError) as error:
+                found |= dict.fromkeys(((name, key) for key in some), translated(error))
+            _check_size(size_bytes)
+    docs, size_bytes = [], 0
+    for name, document_id, own in wanted:
+        it = found.get((name, document_id))
+        charge(_ITEM_BYTES + 5 * len(name) + (len(it.source) if isinstance(it, Document) else 0))
+        if isinstance(it, SearchError):
+            docs.append({"_index": name, "_id": document_id, "error": it.body()["error"]})
+        else:
+            _check_size(size_bytes := size_bytes + (len(it.source) if it else 0))
+            docs.append(await _found(name, document_id, it, own))
+        await pacer.pause()
+    return {"docs": docs}
+
+
+def _check_size(size_bytes: int) -> None:
+    if size_bytes > MGET_BYTES_MAX:
+        raise illegal(f"the documents of a reply have at most {MGET_BYTES_MAX} bytes")

@@ -1,0 +1,130 @@
+"""Routes for indexes, their mappings and their settings."""
+
+from dataclasses import replace
+
+import trio
+
+from phantomdb.server.search import values
+from phantomdb.server.search.coordinator import shard_calls
+from phantomdb.server.search.errors import illegal, invalid
+from phantomdb.server.search.indexes import mapping
+from phantomdb.server.search.indexes.catalog import Index
+from phantomdb.server.search.indexes.lifecycle import read_settings
+from phantomdb.server.search.rest.calls import OF_PATTERNS, OF_WAITING, Call, Router, Services
+from phantomdb.server.search.shards.executor import ShardCall
+from phantomdb.server.search.values import Json
+
+_REFRESH_S = 10.0
+_DONE = {"acknowledged": True}
+
+
+def add_routes(router: Router) -> None:
+    """Add this module's routes."""
+    reading, changing = (*OF_PATTERNS, *OF_WAITING, "local"), (*OF_PATTERNS, *OF_WAITING)
+    router.add("PUT", "/{index}", _create, *OF_WAITING)
+    router.add("GET", "/{index}", _get, *reading, "flat_settings")
+    router.add("DELETE", "/{index}", _delete, *changing)
+    router.add("GET", "/_mapping /{index}/_mapping", _get_mapping, *reading)
+    router.add("PUT POST", "/{index}/_mapping", _put_mapping, *changing)
+    router.add("GET", "/_settings /{index}/_settings", _get_settings, *reading, "flat_settings")
+    router.add("PUT", "/{index}/_settings", _put_settings, *changing)
+    paths = "/_refresh /{index}/_refresh /_flush /{index}/_flush"
+    router.add("GET POST", paths, _refresh, *OF_PATTERNS, "force", "wait_if_ongoing")
+
+
+async def _create(call: Call) -> Json:
+    body, services = call.json(("settings", "mappings", "aliases")), call.services
+    if body.get("aliases"):
+        raise illegal("aliases are not supported")
+    settings = read_settings(body.get("settings", {}))
+    call.begin_writing()
+    await services.lifecycle.create(call.role, call.index, settings, body.get("mappings", {}))
+    index = services.catalog.get(call.index)
+    calls = shard_calls(index, {"size": 0})
+    await services.executor.run(calls, trio.current_time() + _REFRESH_S)
+    is_ready = all(it.reply is not None for it in calls)
+    return _DONE | {"shards_acknowledged": is_ready, "index": call.index}
+
+
+async def _delete(call: Call) -> Json:
+    if "*" in call.index or "_all" in call.index.split(","):
+        raise illegal("Wildcard expressions or all indices are not allowed")
+    call.begin_writing()
+    await call.services.lifecycle.drop(call.role, await call.indexes())
+    return _DONE
+
+
+def _mappings(index: Index) -> Json:
+    return {"mappings": mapping.shown(index.definition.mappings)}
+
+
+def _settings(call: Call, index: Index) -> Json:
+    own = {"uuid": str(index.oid), "provided_name": index.name}
+    settings = index.definition.settings | own | {"number_of_shards": str(len(index.groups))}
+    if call.flag("flat_settings"):
+        return {"settings": {f"index.{name}": value for name, value in settings.items()}}
+    return {"settings": {"index": settings}}
+
+
+async def _get(call: Call) -> Json:
+    indexes = await call.indexes()
+    if call.method == "HEAD" and not indexes:
+        call.status = 404
+    return {it.name: {"aliases": {}} | _mappings(it) | _settings(call, it) for it in indexes}
+
+
+async def _get_mapping(call: Call) -> Json:
+    return {it.name: _mappings(it) for it in await call.indexes()}
+
+
+async def _get_settings(call: Call) -> Json:
+    return {it.name: _settings(call, it) for it in await call.indexes()}
+
+
+async def _put_mapping(call: Call) -> Json:
+    if not (body := call.json()):
+        raise invalid("mapping source is empty")
+    call.begin_writing()
+    for index in await call.indexes():
+        await call.services.lifecycle.change(
+            call.role, index.name, lambda it: it.with_mappings(body)
+        )
+    return _DONE
+
+
+async def _put_settings(call: Call) -> Json:
+    body = call.json()
+    settings = read_settings(body["settings"] if list(body) == ["settings"] else body)
+    indexes = await call.indexes()
+    for index in indexes:
+        for name in ("number_of_shards", "number_of_replicas"):
+            if settings.get(name) not in (None, index.definition.settings.get(name)):
+                raise illegal(f"[index.{name}] of [{values.shown(index.name)}] cannot be changed")
+    call.begin_writing()
+    for index in indexes:
+        await call.services.lifecycle.change(
+            call.role, index.name, lambda it: it.with_settings(settings)
+        )
+    return _DONE
+
+
+def _replica_calls(services: Services, index: Index) -> list[ShardCall]:
+    calls = []
+    for call in shard_calls(index, {"size": 0}):
+        holders = services.topology.holders(call.group)
+        calls += [replace(call, node=node, history={}) for node in holders]
+    return calls
+
+
+async def _refresh(call: Call) -> Json:
+    """Bring every replica's index up to date. Searches do not need it; the counts of `_cat` do."""
+    services = call.services
+    calls = [it for index in await call.indexes() for it in _replica_calls(services, index)]
+    await services.executor.run(calls, trio.current_time() + _REFRESH_S)
+    failures = [services.executor.failure(it) for it in calls if it.reply is None]
+    shards = {
+        "total": len(calls),
+        "successful": len(calls) - len(failures),
+        "failed": len(failures),
+    }
+    return {"_shards": shards | {"failures": failures} if failures else shards}

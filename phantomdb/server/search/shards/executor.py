@@ -1,0 +1,257 @@
+"""Scatters requests to shards under one deadline, and gathers one outcome for each.
+
+- After a failure, the next replica is asked at once.
+- A replica that takes twice the usual 95th percentile is hedged: the next one is asked too, and the
+  first answer wins. Early hedges have a budget, so that they cannot multiply an overload.
+- A node that loses to a hedge is asked last for a while.
+
+This module knows nothing of queries, and of replies only their size.
+"""
+
+import math
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any, Protocol
+
+import trio
+
+from phantomdb.base.budget import charge
+from phantomdb.base.errors import PhantomError
+from phantomdb.server.admin.search_metrics import SearchMetrics
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import SearchError, translated
+from phantomdb.server.search.pacing import ungrouped_overruns
+from phantomdb.server.search.shards.peers import Disconnected
+from phantomdb.server.search.values import Json
+
+#: The least wait before a hedge, and the wait once the budget is spent.
+HEDGE_MIN_S = 0.02
+HEDGE_LATE_S = 1.0
+#: The budget grows by this share of a hedge with each answer, up to a limit.
+_HEDGE_SHARE = 0.05
+_HEDGES_MAX = 32.0
+_SAMPLES = 128
+#: For how long a slow node is asked last.
+SHUNNED_S = 5.0
+#: For how long replicas that are not readable are asked again, as during a move or an election.
+RETRY_S = 2.0
+_RETRY_PAUSE_S = 0.05
+#: The memory of a hit without its source, and of parsed states for each byte of their JSON.
+_HIT_BYTES = 400
+_PARSED_FACTOR = 4
+_UNREADABLE, OUTDATED, _TIMED_OUT = "57P03", "42P01", "57014"
+
+
+class Shards(Protocol):
+    """The nodes, and the way to them."""
+
+    def holders(self, group: int) -> list[int]:
+        """Return the nodes with a copy of a group, best first."""
+
+    def is_reachable(self, node: int) -> bool:
+        """Whether a call could reach a node."""
+
+    def has_quorum(self, group: int) -> bool:
+        """Whether a group may be able to confirm a read."""
+
+    def name_of(self, node: int) -> str:
+        """Return a node's name."""
+
+    async def call(self, node: int, topic: str, body: Json) -> Any:
+        """Return a node's result, or raise its `PhantomError`."""
+
+
+@dataclass(slots=True, eq=False)
+class ShardCall:
+    """A request for one shard, and then its outcome: a `reply`, or an `error`."""
+
+    index: str
+    shard: int
+    group: int
+    table: int
+    version: int
+    request: Json
+    staleness_ms: int = 0
+    #: The only node to ask, if any. Afterwards, the node that answered or failed last.
+    node: int = 0
+    reply: Json | None = None
+    error: SearchError | None = None
+    sqlstate: str = ""
+    #: What happened at each node that was asked.
+    history: dict[int, str] = field(default_factory=dict)
+
+    @property
+    def has_timed_out(self) -> bool:
+        """Whether the deadline ended it."""
+        return self.reply is None and self.sqlstate == _TIMED_OUT
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether asking another replica is pointless."""
+        return self.reply is not None or (self.error is not None and self.error.is_callers_fault)
+
+
+class QueryExecutor:
+    """Runs the shard calls of one node's searches."""
+
+    def __init__(self, shards: Shards, metrics: SearchMetrics) -> None:
+        self._shards = shards
+        self._metrics = metrics
+        self._samples: deque[float] = deque(maxlen=_SAMPLES)
+        self._answers = 0
+        self._hedge_s = 5 * HEDGE_MIN_S
+        self._hedges = _HEDGES_MAX
+        self._shunned_until: dict[int, float] = {}
+
+    async def run(self, calls: Sequence[ShardCall], deadline: float) -> None:
+        """Give each call its outcome by the deadline, on trio's clock. Raises `OverBudget`."""
+        with ungrouped_overruns(), trio.move_on_at(deadline):
+            if len(calls) == 1:
+                await self._run_one(calls[0], deadline)
+            elif calls:
+                async with trio.open_nursery() as nursery:
+                    for call in calls:
+                        nursery.start_soon(self._run_one, call, deadline)
+        for call in calls:
+            if call.reply is None:
+                self._explain(call)
+
+    def failure(self, call: ShardCall) -> Json:
+        """Return a failed call as an element of `_shards.failures`."""
+        assert call.error is not None, "the call has failed"
+        node = self._shards.name_of(call.node) if call.node else None
+        return {
+            "shard": call.shard,
+            "index": call.index,
+            "node": node,
+            "reason": call.error.cause(),
+        }
+
+    def _explain(self, call: ShardCall) -> None:
+        """Name the index, the shard and the nodes in the error of a call without a reply."""
+        waiting = [node for node, outcome in call.history.items() if not outcome]
+        if call.is_settled:
+            return
+        if waiting or call.error is None:
+            self._metrics.counts["node_failures"] += len(waiting)
+            call.node, call.sqlstate = (waiting or [call.node])[0], _TIMED_OUT
+            call.error = SearchError(503, "timeout_exception", "the request has timed out")
+        told = (
+            f"[{self._shards.name_of(n)}] {it or 'no answer in time'}"
+            for n, it in call.history.items()
+        )
+        reason = f"[{call.index}][{call.shard}]: {'; '.join(told) or call.error.reason}"
+        call.error = SearchError(call.error.status, call.error.kind, reason)
+
+    async def _run_one(self, call: ShardCall, deadline: float) -> None:
+        only, give_up_at = call.node, trio.current_time() + RETRY_S
+        while True:
+            nodes = [only] if only else self._candidates(call)
+            # A hedge would leave a point in time open on the replica that loses.
+            if len(nodes) > 1 and "pin" not in call.request:
+                await self._race(call, nodes, deadline)
+            else:
+                for node in nodes:
+                    if not call.is_settled:
+                        await self._ask(call, node, deadline)
+            is_transient = nodes and not only and call.sqlstate == _UNREADABLE
+            if call.is_settled or not is_transient or trio.current_time() > give_up_at:
+                return
+            await trio.sleep(_RETRY_PAUSE_S)
+
+    def _candidates(self, call: ShardCall) -> list[int]:
+        """Return the nodes to ask, in order. If there are none, record why."""
+        shards, now = self._shards, trio.current_time()
+        holders = shards.holders(call.group)
+        nodes = [node for node in holders if shards.is_reachable(node)]
+        if len(nodes) < len(holders):
+            lost = [node for node in holders if node not in nodes]
+            call.history |= dict.fromkeys(lost, "the node is not connected")
+            if nodes and not call.staleness_ms and not shards.has_quorum(call.group):
+                call.history |= dict.fromkeys(nodes, "the replica has no majority")
+                nodes = []
+            call.node = lost[0]
+        if not nodes:
+            self._metrics.counts["node_failures"] += 1
+            call.error = SearchError(
+                503, "no_shard_available_action_exception", "it has no replica"
+            )
+        return sorted(nodes, key=lambda node: self._shunned_until.get(node, -math.inf) > now)
+
+    async def _race(self, call: ShardCall, nodes: list[int], deadline: float) -> None:
+        async def ask(node: int, failed: trio.Event) -> None:
+            await self._ask(call, node, deadline)
+            if call.is_settled:
+                nursery.cancel_scope.cancel()
+            failed.set()
+
+        async with trio.open_nursery() as nursery:
+            for node in nodes:
+                failed = trio.Event()
+                nursery.start_soon(ask, node, failed)
+                if node != nodes[-1]:
+                    await self._wait_for_turn(failed)
+        if call.reply is not None:
+            slow = [it for it in nodes[: nodes.index(call.node)] if not call.history.get(it)]
+            self._shunned_until |= dict.fromkeys(slow, trio.current_time() + SHUNNED_S)
+
+    async def _wait_for_turn(self, failed: trio.Event) -> None:
+        """Wait until the next replica is due: the last one has failed, or is slow."""
+        with trio.move_on_after(self._hedge_s):
+            return await failed.wait()
+        if self._hedges >= 1:
+            self._hedges -= 1
+        else:
+            with trio.move_on_after(HEDGE_LATE_S):
+                return await failed.wait()
+        await trio.lowlevel.checkpoint_if_cancelled()
+        self._metrics.counts["hedges"] += 1
+        return None
+
+    async def _ask(self, call: ShardCall, node: int, deadline: float) -> None:
+        began = trio.current_time()
+        request = call.request | {"timeout_ms": max(1, math.ceil(1_000 * (deadline - began)))}
+        body = {"group": call.group, "table": call.table, "version": call.version}
+        call.history[node] = ""
+        try:
+            reply = await self._shards.call(
+                node, "search", body | {"staleness_ms": call.staleness_ms, "request": request}
+            )
+        except (PhantomError, SearchError) as failure:
+            if not call.is_settled:
+                call.node, call.error = node, _shard_error(failure)
+                call.sqlstate = failure.sqlstate if isinstance(failure, PhantomError) else ""
+                call.history[node] = call.error.reason
+                self._metrics.counts["node_failures"] += not call.error.is_callers_fault
+        else:
+            if call.reply is None:
+                charge(_size_bytes(reply))
+                call.node, call.reply, call.error = node, reply, None
+            self._learn(trio.current_time() - began)
+
+    def _learn(self, took_s: float) -> None:
+        self._metrics.timings["shard_query_seconds"].add(took_s)
+        self._samples.append(took_s)
+        self._answers += 1
+        self._hedges = min(self._hedges + _HEDGE_SHARE, _HEDGES_MAX)
+        if self._answers % (_SAMPLES // 4) == 0:
+            usual_s = sorted(self._samples)[len(self._samples) * 95 // 100]
+            self._hedge_s = max(2 * usual_s, HEDGE_MIN_S)
+
+
+def _size_bytes(reply: Json) -> int:
+    """Estimate the memory of a parsed reply."""
+    hits_bytes = sum(_HIT_BYTES + len(hit[-1] or "") for hit in reply.get("hits", ()))
+    return hits_bytes + _PARSED_FACTOR * len(values.dumps(reply.get("aggs")))
+
+
+def _shard_error(failure: PhantomError | SearchError) -> SearchError:
+    error = translated(failure)
+    if isinstance(failure, Disconnected):
+        return SearchError(503, "node_disconnected_exception", error.reason)
+    if error.kind == "unavailable_shards_exception":
+        return SearchError(503, "no_shard_available_action_exception", error.reason)
+    if "buckets" in error.reason and error.kind == "illegal_argument_exception":
+        return SearchError(400, "too_many_buckets_exception", error.reason)
+    return error

@@ -1,1 +1,0 @@
-"""What sessions want decided: plans, schema changes."""

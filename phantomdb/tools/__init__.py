@@ -1,0 +1,12 @@
+"""The programs behind the commands that run outside nodes. `cli` parses their arguments.
+
+```text
+demo          the demos
+scaler        gets and releases machines
+backup        backups and restores
+importing     CSV files, for `phantomdb import`
+certificates  a cluster's authority and certificates
+haproxy       HAProxy's configuration, and a local HAProxy
+processes     child processes, and local clusters of them
+```
+"""

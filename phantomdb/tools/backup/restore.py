@@ -1,0 +1,131 @@
+"""Writes a new data directory from a chain of backups, offline.
+
+The result is a cluster of one with a new id, which has a copy of every group. It keeps the catalog,
+the rows, the counters, the tokens, the audit log and the settings of sessions. It forgets the old
+cluster's nodes, jobs, rules and holds. A marker file keeps nodes from starting in the directory
+until it is whole.
+"""
+
+import json
+import secrets
+import shutil
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import cbor2
+
+from phantomdb.base.errors import UsageError
+from phantomdb.control.catalog import keys
+from phantomdb.control.sharding.placement import Placement
+from phantomdb.core import claim
+from phantomdb.core.changes.restorer import RESTORED, Restorer
+from phantomdb.core.rows import RowWrite
+from phantomdb.feed.source import COUNTER_BITS
+from phantomdb.tools.backup.chains import Chain
+from phantomdb.tools.backup.files import file_errors, open_private, read_pages, sync_directory
+from phantomdb.tools.backup.folder import Folder, Moment
+from phantomdb.tools.backup.upkeep import Progress, find_damage
+
+#: The relations of the system group that are restored. The last two are then rewritten.
+_KEPT = (
+    keys.FORMER_TABLES,
+    keys.FORMER_SCHEMA_KEYS,
+    keys.COUNTERS,
+    keys.TOKENS,
+    keys.AUDIT,
+    keys.SHARD_RANGES,
+    keys.PLACEMENTS,
+    keys.CONFIGURATION,
+)
+_KEPT_SETTINGS = ("parameters", "lag_bytes_max")
+#: The restored node's id.
+_FOUNDER = 1
+_MARKER = "restore-is-incomplete"
+_MOUNT_POINT_FILES = {"lost+found"}
+
+
+def check_empty(directory: Path) -> None:
+    """Raise `UsageError` unless a directory is absent or empty."""
+    with file_errors(directory):
+        names = {it.name for it in directory.iterdir()} if directory.exists() else set()
+    if names := names - _MOUNT_POINT_FILES:
+        hint = "Delete what an interrupted restore has left." if _MARKER in names else ""
+        message = f"{directory} is not empty: it has {min(names)}"
+        raise UsageError(message, hint=hint or "A restore needs a new or empty directory.")
+
+
+def check_chain(folder: Folder, chain: Chain, progress: Progress) -> None:
+    """Raise `Corrupted` for the first file of a chain that is not whole."""
+    for error in find_damage(folder, chain.pieces, progress):
+        raise error
+
+
+def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress: Progress) -> None:
+    """Write the state at a moment of a chain. After a `PhantomError` the directory is empty."""
+    done, total = 0, sum(piece.size_bytes for piece in chain.pieces)
+    with _new_directory(directory), Restorer(str(directory), secrets.token_bytes(16), _KEPT) as new:
+        after = 0
+        for piece in chain.pieces:
+            for file in piece.files:
+                for page in read_pages(folder.path / piece.name, file):
+                    new.write(page, after, at.ts)
+                    done += len(page)
+                    progress(done, total)
+            after = piece.end.ts
+        ranges = [cbor2.loads(row) for row in new.rows(keys.SHARD_RANGES)]
+        groups = max((first + count for first, count, *_ in ranges), default=keys.ROWS_GROUP)
+        now = time.time_ns() // 1_000_000 << COUNTER_BITS
+        # History begins after all that the old cluster has issued. Otherwise a feed could resume
+        # from one of its marks, and keep rows that this cluster does not have.
+        begin = max(now, after + 1)
+        new.finish(groups, _system_rows(new), begin, begin)
+
+
+def _system_rows(new: Restorer) -> list[RowWrite]:
+    """Return the rows that put every group on the one node, and end maintenance and schedules."""
+    writes = []
+    for row in new.rows(keys.PLACEMENTS):
+        old = Placement.from_wire(cbor2.loads(row))
+        placed = Placement.founded(old.group, [_FOUNDER], old.family, old.copies)
+        value = cbor2.dumps(placed.to_wire()) if old.is_shard else None
+        writes.append(RowWrite(keys.PLACEMENTS, [old.group], value, None))
+    for row in new.rows(keys.CONFIGURATION):
+        settings = {name: it for name, it in json.loads(row).items() if name in _KEPT_SETTINGS}
+        writes.append(RowWrite(keys.CONFIGURATION, [0], json.dumps(settings).encode(), None))
+    return writes
+
+
+@contextmanager
+def _new_directory(directory: Path) -> Iterator[None]:
+    """Claim an empty directory, and mark it as incomplete until the block has succeeded."""
+    check_empty(directory)
+    marker, was_there = directory / _MARKER, directory.exists()
+    with file_errors(directory):
+        directory.mkdir(0o700, parents=True, exist_ok=True)
+    name = RESTORED + secrets.token_bytes(16 - len(RESTORED))
+    if claim(str(directory), name) != name:
+        raise UsageError(f"{directory} is not empty: another process has begun to use it")
+    try:
+        with file_errors(directory):
+            open_private(marker).close()
+            sync_directory(directory)
+            yield
+            marker.unlink()
+            sync_directory(directory)
+            sync_directory(directory.resolve().parent)
+    except BaseException:
+        _empty(directory)
+        if not was_there:
+            shutil.rmtree(directory, ignore_errors=True)
+        raise
+
+
+def _empty(directory: Path) -> None:
+    with file_errors(directory):
+        for path in sorted(directory.iterdir(), key=lambda it: it.name == _MARKER):
+            if not path.is_dir():
+                path.unlink()
+            elif path.name not in _MOUNT_POINT_FILES:
+                shutil.rmtree(path)

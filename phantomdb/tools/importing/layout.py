@@ -1,0 +1,232 @@
+"""Where a file's header and data are, and which column of the table each cell belongs to."""
+
+import re
+import unicodedata
+from collections import Counter, deque
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from difflib import get_close_matches
+
+from phantomdb.tools.importing.options import BadFile, Options
+from phantomdb.tools.importing.source import Row, Source
+from phantomdb.tools.importing.values import KINDS, is_value
+
+#: PostgreSQL's bound of a name, in bytes.
+_NAME_BYTES_MAX = 63
+_TOTAL = re.compile(r"\s*(grand total|totals?|sum|summe|gesamt)\s*:?\s*", re.IGNORECASE)
+_HEADER_HINT = (
+    "Name the header's line with --header-line, which is 0 if there is no header. "
+    "--columns gives the file's columns other names."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Column:
+    """A column of the table. A column that is yet to be created has no `type_name`."""
+
+    name: str
+    type_name: str = ""
+    is_nullable: bool = True
+
+
+def plain_name(text: str) -> str:
+    """Return a name in lower case, with one underscore for whatever stands between its words."""
+    return "_".join(re.findall(r"[^\W_]+", unicodedata.normalize("NFKC", text).lower()))
+
+
+def _key(name: str) -> str:
+    """Return what is equal in `Order ID`, `orderId` and `order_id`."""
+    return plain_name(name).replace("_", "").casefold() or name.strip()
+
+
+def known_names(row: Row, table: Sequence[Column]) -> int:
+    """Count the columns of a table that a row names."""
+    return len({_key(cell) for cell in row.cells} & {_key(column.name) for column in table})
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """A file with the line where its data begin. `columns` has `None` for a cell that is unused."""
+
+    source: Source
+    options: Options
+    header: Row | None
+    first_line: int
+    columns: tuple[Column | None, ...]
+    #: The places of cells that have no name, and so must be blank.
+    unnamed: tuple[int, ...]
+    #: The lines of the rows above the header and the data, which are not imported.
+    title_lines: tuple[int, ...] = ()
+
+    def rows(self) -> Iterator[Row]:
+        """Yield the rows of data, each with a cell for every column. Raises `BadFile`."""
+        held: deque[Row] = deque()
+        skipped = self.options.skip_last
+        for row in self.source.rows():
+            if row.line >= self.first_line and not self._repeats_header(row):
+                held.append(row)
+            if len(held) > (1 if skipped is None else skipped):
+                yield self._checked(held.popleft())
+        if held and skipped is None:
+            label = next(cell for cell in held[0].cells if cell.strip())
+            if _TOTAL.fullmatch(label):
+                raise BadFile(
+                    f"line {held[0].line} begins with {label!r}, and may be a sum instead of data",
+                    hint="Leave it out with --skip-last 1, or import it with --skip-last 0.",
+                )
+            yield self._checked(held[0])
+
+    def _repeats_header(self, row: Row) -> bool:
+        """Joined files and printed reports repeat their header. A single name may be a value."""
+        if self.header is None or row.cells != self.header.cells:
+            return False
+        if row.filled == 1 and self.options.header_line is None:
+            raise BadFile(
+                f"line {row.line} equals the header, and may repeat it or be data",
+                hint=f"Import it with --header-line {self.header.line}, or delete the line.",
+            )
+        return row.filled > 1
+
+    def _checked(self, row: Row) -> Row:
+        width, count = len(self.columns), len(row.cells)
+        if count == width and not self.unnamed:
+            return row
+        for at in (*self.unnamed, *range(width, count)):
+            if at < count and row.cells[at].strip():
+                raise BadFile(
+                    f"line {row.line} has {row.cells[at]!r} in field {at + 1}, which has no name",
+                    hint="Put quotes around values that contain the separator, or name all "
+                    "fields with --columns.",
+                )
+        if any(self.columns[count:]) and not self.options.fills_short_rows:
+            raise BadFile(
+                f"line {row.line} has only {count} of {width} fields",
+                hint="--fill-short-rows reads the missing ones as empty. "
+                "--skip-last leaves out notes below the data.",
+            )
+        return Row(row.line, (row.cells + [""] * (width - count))[:width])
+
+
+def find_layout(source: Source, table: Sequence[Column] | None, options: Options) -> Layout:
+    """Find a file's header, and match it to a table or, with `None`, make columns of it.
+
+    Raises `BadFile` if the header is in doubt or does not fit.
+    """
+    sample = source.sample()
+    header = _header(sample, table, options)
+    if header is not None and options.header_line is None:
+        _check_titles(sample, header)
+    first = header or _first_of_data(sample)
+    if len(first.cells) > 1 and all(it != it.strip() for it in first.cells[1:] if it):
+        source = replace(source, is_padded=any(first.cells[1:]))
+        first = next(row for row in source.sample() if row.line == first.line)
+        header = header and first
+    if options.columns:
+        names = list(options.columns)
+    elif header is not None:
+        names = [cell.strip() for cell in header.cells]
+    elif table is not None:
+        names = [column.name for column in table]
+    else:
+        names = [f"column_{at + 1}" for at in range(len(first.cells))]
+    ignored = {_key(name) for name in options.ignored_columns}
+    columns = tuple(
+        None if not name or _key(name) in ignored else _column(name, table, first.line)
+        for name in names
+    )
+    for column, count in Counter(filter(None, columns)).items():
+        if count > 1:
+            message = f'line {first.line} has {count} fields for column "{column.name}"'
+            raise BadFile(message, hint="Give the fields other names with --columns.")
+    if not any(columns):
+        raise BadFile("no column of the file is left to import")
+    unnamed = tuple(at for at, name in enumerate(names) if not name and "" not in ignored)
+    first_line = header.line + 1 if header else _first_line_of_data(sample, first, options)
+    titles = tuple(row.line for row in sample if row.line < min(first.line, first_line))
+    return Layout(source, options, header, first_line, columns, unnamed, titles)
+
+
+def _column(name: str, table: Sequence[Column] | None, line: int) -> Column:
+    if table is None:
+        cut = (plain_name(name) or name).encode()[:_NAME_BYTES_MAX]
+        return Column(cut.decode(errors="ignore"))
+    found = [it for it in table if it.name == name] or [
+        it for it in table if _key(it.name) == _key(name)
+    ]
+    if len(found) == 1:
+        return found[0]
+    close = [it.name for it in found] or get_close_matches(name, [it.name for it in table], n=1)
+    suggestion = f'Is it "{close[0]}"? ' if close else ""
+    raise BadFile(
+        f'line {line} names a column "{name}", which the table does not have',
+        hint=f"{suggestion}Leave it out with --ignore-column, or name all fields with --columns.",
+    )
+
+
+def _first_of_data(sample: Sequence[Row]) -> Row:
+    """Return the first row of a file without a header. A title has one cell; data have more."""
+    [(width, _)] = Counter(len(row.cells) for row in reversed(sample)).most_common(1)
+    return next(row for row in sample if len(row.cells) > 1 or width == 1)
+
+
+def _first_line_of_data(sample: Sequence[Row], first: Row, options: Options) -> int:
+    """Return where a file without a header begins. A short row of data is no title."""
+    above = (row for row in sample if row.line < first.line)
+    short = (row for row in above if options.fills_short_rows or is_value(row.cells[0]))
+    return next(short, first).line
+
+
+def _check_titles(sample: Sequence[Row], header: Row) -> None:
+    """Raise `BadFile` if a row above the header, which would be left out, looks like data."""
+    for row in sample[: sample.index(header)]:
+        is_full = 2 * row.filled > header.filled
+        has_only_values = all(is_value(cell) for cell in row.cells if cell.strip())
+        if len(row.cells) >= header.filled and (is_full or has_only_values):
+            raise BadFile(
+                f"line {header.line} may be the header, but line {row.line} above it may be data",
+                hint=f"--header-line {header.line} leaves out the lines above it, and "
+                "--header-line 0 imports all lines.",
+            )
+
+
+def _header(sample: Sequence[Row], table: Sequence[Column] | None, options: Options) -> Row | None:
+    if options.header_line == 0:
+        return None
+    if options.header_line is not None:
+        header = next((row for row in sample if row.line == options.header_line), None)
+        if header is None:
+            message = f"line {options.header_line} is empty, or not among the first rows"
+            raise BadFile(message, hint=_HEADER_HINT)
+        return header
+    if table is None:
+        return _header_by_shape(sample)
+    best = max(sample, key=lambda row: known_names(row, table))
+    known = known_names(best, table)
+    # One name among numbers or dates is rather a value of a row.
+    if known > 1 or (2 * known >= best.filled and not any(map(is_value, best.cells))):
+        return best
+    first = _first_of_data(sample)
+    named = [_column(it, table, first.line) for it in options.columns if _is_in(it, table)]
+    pairs = zip(first.cells, named or table, strict=False)
+    if any(column.type_name in KINDS and is_value(cell) for cell, column in pairs):
+        return None
+    message = f"line {first.line} names no column of the table, and may be a header or data"
+    raise BadFile(message, hint=_HEADER_HINT)
+
+
+def _is_in(name: str, table: Sequence[Column]) -> bool:
+    return any(_key(name) == _key(column.name) for column in table)
+
+
+def _header_by_shape(sample: Sequence[Row]) -> Row:
+    """Return the first row with a name for each column. Rows above it are titles."""
+    [(width, _)] = Counter(len(row.cells) for row in reversed(sample)).most_common(1)
+    used = {at for row in sample for at, cell in enumerate(row.cells[:width]) if cell.strip()}
+    for row, following in zip(sample, [*sample[1:], None], strict=True):
+        has_values = any(map(is_value, row.cells))
+        may_be_title = len(used) == 1 and following is not None and following.line > row.line + 1
+        if row.filled >= len(used) and not has_values and not may_be_title:
+            return row
+        if row.filled >= len(used) or (2 * row.filled > len(used) and not has_values):
+            break
+    raise BadFile(f"line {row.line} may or may not be the header", hint=_HEADER_HINT)

@@ -1,0 +1,183 @@
+"""Carries out the action in the cluster's plan with a provider.
+
+The cluster records each stage of an action, and every call of a provider is safe to repeat. So this
+program keeps no state that matters, and may be killed at any point. A machine is released only
+once the cluster reports that its node has been drained and removed.
+"""
+
+import json
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, NoReturn
+
+from phantomdb.base.errors import NoLeader, PhantomError, Refused, UnknownOutcome
+from phantomdb.base.world import Clock
+from phantomdb.client import view
+from phantomdb.client.admin import Admin
+from phantomdb.tools.processes import Deadline
+from phantomdb.tools.scaler.provider import Members, Provider, ProviderFailed
+
+Json = Mapping[str, Any]
+#: The interval between requests for the plan.
+POLL_S = 1.0
+#: How long new machines may take to join by default.
+JOIN_S = 600.0
+#: The interval between attempts at a shrink that has no victim, or whose victim cannot leave.
+RETRY_S = 10.0
+_ACTION = "/v1/scale/action"
+
+
+class Runner:
+    """One provider at work for one cluster."""
+
+    def __init__(
+        self,
+        admin: Admin,
+        provider: Provider,
+        clock: Clock,
+        say: Callable[[str], None],
+        *,
+        join_s: float = JOIN_S,
+    ) -> None:
+        self._provider = provider
+        self._clock = clock
+        self._say = say
+        self._join_s = join_s
+        #: The given address comes first. The other members take over if it fails or is removed.
+        self._given = self._admin = admin
+        self._others: list[Admin] = []
+        self._members: Members | None = None
+        #: The id and stage of the action that is waiting, and the end of that wait.
+        self._wait: tuple[tuple[int, str], Deadline] | None = None
+        #: The last line on each topic, so that none is repeated.
+        self._said: dict[str, str] = {}
+
+    def run(self, sleep: Callable[[float], None]) -> NoReturn:
+        """Work until interrupted. Raises only at the start, for a wrong login or address."""
+        while True:
+            try:
+                self.step()
+                self._tell("trouble", "")
+            except PhantomError as error:
+                may_pass = isinstance(error, view.Unreachable | NoLeader | UnknownOutcome)
+                if self._members is None and (isinstance(error, view.NotANode) or not may_pass):
+                    raise
+                self._tell("trouble", f"Waiting: {error.message}")
+                self._try_next_node()
+            sleep(POLL_S)
+
+    def step(self) -> None:
+        """Read the plan, and take its action one stage further. Raises as `Admin.ask` does."""
+        plan: Json = json.loads(self._admin.ask("GET", "/v1/scale/plan"))
+        members = self._note_members(plan)
+        for policy in plan["policies"]:
+            name, why = policy["name"], policy["paused"]
+            text = f"Policy {name} is paused: {why}. Run `phantomdb scale policy resume {name}`."
+            self._tell(f"policy {name}", text if why else "")
+        action = plan["action"]
+        if action is None:
+            self._tell("stage", "")
+            self._tell("action", f"Nodes in the cluster: {plan['nodes']}.")
+            return
+        if action["error"]:
+            return
+        change = f"from {action['from']} to {action['to']} nodes"
+        self._tell("action", f"Policy {action['policy']} scales {change}: {action['why']}.")
+        try:
+            self._advance(action, plan, members)
+        except ProviderFailed as error:
+            self._say(f"The provider has failed: {error.message}")
+            self._report(action, "failed", message=error.message)
+
+    def _advance(self, action: Json, plan: Json, members: Members) -> None:
+        up = [it["name"] for it in plan["members"] if it["membership"] == "up"]
+        match action["state"]:
+            case "decided" if action["to"] > action["from"]:
+                self._report(action, "begun")
+            case "decided":
+                self._begin_shrink(action, up, members)
+            case "growing":
+                self._grow(action, plan, members)
+            case "draining":
+                self._tell("stage", f"Draining {action['victim']}.")
+            case "removed" if action["victim"] in members.peers:
+                raise ProviderFailed(f"a new node is named {action['victim']}; run `scale cancel`")
+            case "removed":
+                self._provider.release(action["victim"], members)
+                self._say(f"Released {action['victim']}.")
+                self._report(action, "released")
+
+    def _begin_shrink(self, action: Json, up: list[str], members: Members) -> None:
+        if (wait := self._wait_of(action)) and wait.left_s:
+            return
+        victim = self._provider.victim(up, members)
+        why = "the provider cannot release any of the nodes"
+        if victim is not None and victim not in up:
+            raise ProviderFailed(f"its victim {victim[:100]!r} is not one of {', '.join(up)}")
+        if victim is not None:
+            try:
+                self._report(action, "begun", victim=victim)
+            except Refused as refusal:
+                why = refusal.message
+            else:
+                return
+        self._tell("stage", f"Waiting: {why}.")
+        self._report(action, "waiting", message=why)
+        self._begin_wait(action, RETRY_S)
+
+    def _grow(self, action: Json, plan: Json, members: Members) -> None:
+        if wait := self._wait_of(action):
+            if not wait.left_s:
+                have = f"{plan['nodes']} of {action['to']} nodes"
+                raise ProviderFailed(f"the cluster has only {have} after {self._join_s:g} s")
+            return
+        # An absolute count, since an earlier run may have added some of the machines.
+        own = set(self._provider.nodes(members))
+        foreign = [it for it in plan["members"] if it["name"] not in own]
+        drained = {it["name"] for it in plan["members"] if it["membership"] == "draining"}
+        count = action["to"] - sum(it["name"] not in drained for it in foreign) + len(own & drained)
+        self._say(f"Asking the provider for machines, {count} in all.")
+        self._provider.grow(count, members)
+        self._begin_wait(action, self._join_s)
+
+    def _wait_of(self, action: Json) -> Deadline | None:
+        is_current = self._wait and self._wait[0] == (action["id"], action["state"])
+        return self._wait[1] if self._wait and is_current else None
+
+    def _begin_wait(self, action: Json, seconds: float) -> None:
+        self._wait = (action["id"], action["state"]), Deadline(self._clock, seconds)
+
+    def _report(self, action: Json, event: str, **fields: str) -> None:
+        self._admin.ask("POST", _ACTION, {"id": action["id"], "event": event, **fields})
+
+    def _note_members(self, plan: Json) -> Members:
+        """Return the plan's members, and learn their admin addresses if they have changed."""
+        members = Members(plan["cluster"], {it["name"]: it["peer"] for it in plan["members"]})
+        known = self._members
+        if known and known.cluster != members.cluster:
+            raise view.NotANode(f"{self._admin.address} now belongs to another cluster")
+        if known != members or len(self._others) != len(members.peers):
+            told = view.read(self._admin.ask("GET", "/cluster").encode(), self._admin.address)
+            self._others = [
+                replace(self._given, address=m.admin) for m in told.members if m.api_url
+            ]
+        self._members = members
+        if known is None:
+            try:
+                self._provider.restore(members)
+            except ProviderFailed as error:
+                self._say(f"The provider has failed: {error.message}")
+        return members
+
+    def _try_next_node(self) -> None:
+        admins = [self._given, *(it for it in self._others if it != self._given)]
+        at = 0
+        with suppress(ValueError):
+            at = admins.index(self._admin) + 1
+        self._admin = admins[at % len(admins)]
+
+    def _tell(self, topic: str, text: str) -> None:
+        if text and self._said.get(topic) != text:
+            self._say(text)
+        self._said[topic] = text

@@ -1,1 +1,0 @@
-"""Encoding and decoding of control messages between nodes, without I/O."""

@@ -1,0 +1,26 @@
+"""Busy connections leave time for the node's other tasks."""
+
+from itertools import pairwise
+
+import trio
+
+from phantomdb.server.redis.pacing import TURN_S, Turn
+
+
+async def test_many_busy_connections_delay_another_task_by_a_few_turns(mock_clock):
+    turn, turns, done = Turn(), [], []
+
+    async def connection():
+        for _ in range(16):
+            await turn.wait()
+            mock_clock.jump(0.001)
+        done.append(True)
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(50):
+            nursery.start_soon(connection)
+        turns.append(trio.current_time())
+        while len(done) < 50:
+            await trio.lowlevel.checkpoint()
+            turns.append(trio.current_time())
+    assert max(after - before for before, after in pairwise(turns)) <= 5 * TURN_S
