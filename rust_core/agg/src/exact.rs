@@ -1,17 +1,17 @@
 //! The exact sum of floats, whatever their order (a superaccumulator: Kulisch, "Computer Arithmetic
 //! and Validity"; Neal, "Fast exact summation using small and large superaccumulators", 2015).
 //!
-//! A finite float is a whole number of 2^-1074. The sum is kept as such a number in limbs of 32
-//! bits, each in an i64, whose upper half takes the carries of 2^30 additions before they must be
-//! passed on. Only the limbs that some value touched are there: values of like size take three or
-//! four of the 66. NaN and the infinities are flags.
+//! A finite float is an integer multiple of 2^-1074. The sum is stored as such an integer in 32-bit
+//! limbs. Each limb is an i64, whose upper half absorbs the carries of 2^30 additions before they
+//! must be propagated. Only the limbs that some value touched are allocated: values of similar size
+//! need three or four of the 66. NaN and the infinities are flags.
 
-/// Bits of the sum that a limb stands for.
+/// The number of bits of the sum per limb.
 const LIMB_BITS: usize = 32;
 const LIMB_MASK: i64 = (1 << LIMB_BITS) - 1;
 /// Bits of a float's mantissa without the leading one.
 const MANTISSA_BITS: usize = 52;
-/// Additions after which carries are passed on: each adds less than 2^32 to a limb.
+/// The number of additions after which carries are propagated. Each adds less than 2^32 to a limb.
 const ADDITIONS_MAX: u32 = 1 << 30;
 /// More limbs than any sum of 2^63 floats needs.
 pub(crate) const LIMBS_MAX: usize = 70;
@@ -28,12 +28,12 @@ const OTHER: u8 = 8;
 /// A sum of floats, not rounded yet.
 #[derive(Clone, Debug, Default)]
 pub struct ExactSum {
-    /// The place of the first limb: it counts 2^(32 * first - 1074).
+    /// The index of the first stored limb, whose unit is 2^(32 * first - 1074).
     first: usize,
     limbs: Vec<i64>,
-    /// Additions since carries were passed on.
+    /// The additions since carries were last propagated.
     additions: u32,
-    /// What was added that limbs do not tell: the bits below.
+    /// Special values that the limbs cannot represent, as the flags above.
     pub(crate) flags: u8,
 }
 
@@ -83,7 +83,7 @@ impl ExactSum {
         for (at, limb) in other.limbs.iter().enumerate() {
             self.limbs[other.first + at - self.first] += limb;
         }
-        // Two sums whose limbs are below 2^33 count as little as two additions each.
+        // Two sums whose limbs are below 2^33 count as two additions each.
         self.count_addition(4);
     }
 
@@ -97,7 +97,7 @@ impl ExactSum {
         }
         let mut whole = self.clone();
         whole.pass_carries();
-        // After that the last limb alone has a sign.
+        // After carry propagation, only the last limb can be negative.
         let negative = whole.limbs.last().is_some_and(|&limb| limb < 0);
         if negative {
             for limb in &mut whole.limbs {
@@ -109,12 +109,12 @@ impl ExactSum {
         if negative || magnitude == 0.0 && self.flags & OTHER == 0 { -magnitude } else { magnitude }
     }
 
-    /// Whether nothing but infinities or NaN made the sum infinite or NaN.
+    /// Whether no infinity or NaN was added. The rounded sum may still overflow.
     pub(crate) fn is_finite(&self) -> bool {
         self.flags & (NAN | INFINITY | NEGATIVE_INFINITY) == 0
     }
 
-    /// The float nearest to limbs that have no carries and no sign.
+    /// The nearest float, for limbs that are non-negative and have no pending carries.
     fn round_magnitude(&self) -> f64 {
         let bit_of = |place: usize| -> u64 {
             let (limb, bit) = (place / LIMB_BITS, place % LIMB_BITS);
@@ -133,13 +133,12 @@ impl ExactSum {
         if dropped > 2045 {
             return f64::INFINITY;
         }
-        // A mantissa with its leading one raises the exponent that stands before it by one; so
-        // does a carry out of it.
+        // The mantissa's leading one increments the exponent field, as does a carry from rounding.
         let bits = ((dropped as u64) << MANTISSA_BITS) + kept + u64::from(up);
         f64::from_bits(bits)
     }
 
-    /// Makes limbs `from..to` be there.
+    /// Allocates the limbs `from..to`.
     fn reach(&mut self, from: usize, to: usize) {
         if self.limbs.is_empty() {
             self.first = from;
@@ -190,14 +189,14 @@ impl ExactSum {
         self.limbs.capacity() * size_of::<i64>()
     }
 
-    /// First place and limbs without carries, for bytes.
+    /// The index of the first limb, and the limbs with carries propagated, for serialization.
     pub(crate) fn parts(&self) -> (u8, Vec<i64>) {
         let mut whole = self.clone();
         whole.pass_carries();
         (whole.first as u8, whole.limbs)
     }
 
-    /// From parts; `None` unless `parts` could have made them.
+    /// Rebuilds a sum; `None` unless `parts` could have returned these values.
     pub(crate) fn from_parts(first: u8, limbs: Vec<i64>) -> Option<Self> {
         let first = usize::from(first);
         let Some((last, rest)) = limbs.split_last() else { return Some(Self::default()) };

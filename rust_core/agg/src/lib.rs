@@ -1,13 +1,13 @@
 //! Mergeable aggregate states: each shard computes a partial state, and the gathering node combines
 //! them.
 //!
-//! A state goes through `accumulate` (rows), `combine` (states of other nodes, as bytes or not) and
-//! `finish` (the value). How rows were spread over states, and in which order states were combined,
-//! never changes a value: sums are exact until `finish`, floats too.
+//! A state goes through `accumulate` (rows), `combine` (states of other nodes, serialized or not)
+//! and `finish` (the value). The result does not depend on how rows were spread over states, or on
+//! the order in which states were combined: sums are exact until `finish`, even for floats.
 //!
-//! - `AGGREGATES` names them by PostgreSQL's OIDs, with its result types; DISTINCT, FILTER and
-//!   ORDER BY are the executor's.
-//! - `States` holds one state a group, so that a batch is accumulated in one pass.
+//! - `AGGREGATES` lists them under PostgreSQL's OIDs, with its result types. The executor handles
+//!   DISTINCT, FILTER and ORDER BY.
+//! - `States` holds one state per group, so that a batch is accumulated in one pass.
 //! - Of equal values that look different (1.0 and 1.00, -0 and 0) `min` and `max` keep the one that
 //!   came last, as PostgreSQL does. That depends on row order, as do the aggregates that list all
 //!   values: `array_agg`, `string_agg` and the aggregates of JSON (`Function::shows_order`).

@@ -12,7 +12,7 @@ use crate::states::{corrupt, short};
 pub(crate) struct List(Option<Column>);
 
 impl List {
-    /// Adds a value of type `ty`; bytes of memory that took.
+    /// Adds a value of type `ty`, and returns the bytes that it allocated.
     pub fn add(&mut self, ty: TypeId, value: ValueRef<'_>) -> usize {
         let column = self.0.get_or_insert_with(|| Column::new(ty));
         let value = value.to_datum();
@@ -20,14 +20,14 @@ impl List {
         size_of::<Datum>() + value.heap_bytes()
     }
 
-    /// Adds the values of another list behind these; bytes of memory that took.
+    /// Appends the values of `other`, and returns the bytes that it allocated.
     pub fn append(&mut self, other: &Self) -> usize {
         let Some(from) = &other.0 else { return 0 };
         self.0.get_or_insert_with(|| Column::new(from.ty())).append(from);
         from.size_bytes()
     }
 
-    /// The array of type `ty`; NULL for no values. Arrays come to one of a dimension more.
+    /// The array of type `ty`; NULL for no values. Arrays are stacked into one more dimension.
     pub fn finish(&self, ty: TypeId) -> Result<Datum> {
         let Some(values) = &self.0 else { return Ok(Datum::Null) };
         if !values.ty().is_array() {
@@ -56,7 +56,7 @@ impl List {
         Array::new(ty, dimensions, elements).map(|array| Datum::Array(array.into()))
     }
 
-    /// Appends the values as rows of one column, each with its length before it.
+    /// Appends the values as one-column rows, each prefixed with its length.
     pub fn write(&self, out: &mut Vec<u8>) -> Result<()> {
         let Some(values) = &self.0 else { return Ok(()) };
         let layout = RowLayout::new(&[values.ty()]);
@@ -70,7 +70,7 @@ impl List {
         Ok(())
     }
 
-    /// Reads all that is left as values of type `ty`.
+    /// Reads the remaining bytes as values of type `ty`.
     pub fn read(ty: TypeId, reader: &mut Reader<'_>) -> Result<Self> {
         let layout = RowLayout::new(&[ty]);
         let mut list = Self::default();

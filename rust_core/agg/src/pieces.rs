@@ -15,12 +15,13 @@ use crate::states::{corrupt, short};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pieces {
     bytes: Vec<u8>,
-    /// Where the first piece begins, behind its delimiter; `None` before there is one.
+    /// The offset of the first piece, after its delimiter; `None` while there is none.
     start: Option<usize>,
 }
 
 impl Pieces {
-    /// Adds the piece of a row; bytes of memory that took. 22023 for a name that is none.
+    /// Adds a row's piece, and returns the bytes that it allocated. Fails with 22023 for an invalid
+    /// object key.
     pub fn add(
         &mut self,
         function: Function,
@@ -50,7 +51,7 @@ impl Pieces {
         self.bytes.capacity() - before
     }
 
-    /// Adds the pieces of others behind these; bytes of memory that took.
+    /// Appends the pieces of `other`, and returns the bytes that it allocated.
     pub fn append(&mut self, other: &Self) -> usize {
         let Some(start) = other.start else { return 0 };
         let (delimiter, pieces) = other.bytes.split_at(start);
@@ -72,7 +73,7 @@ impl Pieces {
         }
     }
 
-    /// Appends them, with the length of the first delimiter.
+    /// Serializes the pieces, prefixed with the length of the first delimiter.
     pub fn write(&self, out: &mut Vec<u8>) {
         if let Some(start) = self.start {
             out.extend_from_slice(&(start as u32).to_le_bytes());
@@ -80,7 +81,7 @@ impl Pieces {
         }
     }
 
-    /// Reads all that is left.
+    /// Deserializes a state from the remaining bytes.
     pub fn read(reader: &mut Reader<'_>) -> Result<Self> {
         if reader.is_empty() {
             return Ok(Self::default());
@@ -94,7 +95,7 @@ impl Pieces {
     }
 }
 
-/// The bytes of a text or of bytes; none of NULL.
+/// The bytes of a `text` or `bytea`; empty for NULL.
 fn bytes_of(value: ValueRef<'_>) -> &[u8] {
     match value {
         ValueRef::Text(text) => text.as_bytes(),

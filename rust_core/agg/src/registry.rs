@@ -2,16 +2,16 @@
 
 use phantom_types::TypeId;
 
-/// What an aggregate computes, whatever the width of its argument.
+/// The computation of an aggregate, independent of its argument's width.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Function {
     /// Rows.
     CountRows,
     /// Values that are not NULL.
     Count,
-    /// `sum` of whole numbers.
+    /// `sum` of integers.
     SumIntegers,
-    /// `avg` of whole numbers.
+    /// `avg` of integers.
     AverageIntegers,
     /// `sum(numeric)`
     SumNumerics,
@@ -37,19 +37,19 @@ pub enum Function {
     Max,
     /// Whether all are true.
     All,
-    /// Whether one is true.
+    /// Whether any is true.
     Any,
-    /// The bits that all whole numbers have.
+    /// The bitwise AND of integers.
     BitAnd,
-    /// The bits that one of them has.
+    /// The bitwise OR of integers.
     BitOr,
-    /// The bits that an odd number of them has.
+    /// The bitwise XOR of integers.
     BitXor,
     /// The array of all values.
     Elements,
     /// The array of all arrays.
     Arrays,
-    /// All texts, or bytes, with delimiters between them.
+    /// `string_agg`: all texts or byte strings, with delimiters between them.
     Joined,
     /// The JSON array of all values.
     JsonArray,
@@ -67,7 +67,7 @@ pub struct Spread {
 }
 
 impl Function {
-    /// Whether the order of its rows is seen in its value.
+    /// Whether the result depends on the order of the rows.
     pub fn shows_order(self) -> bool {
         matches!(
             self,
@@ -87,12 +87,12 @@ pub struct Aggregate {
     pub args: &'static [TypeId],
     /// `prorettype`
     pub ret: TypeId,
-    /// What it computes.
+    /// Its computation.
     pub function: Function,
 }
 
 impl Aggregate {
-    /// The type of the values that a list holds which becomes a `ty`.
+    /// The type of the collected values, for a list aggregate whose result type is `ty`.
     pub(crate) fn element(&self, ty: TypeId) -> TypeId {
         if self.function == Function::Arrays { ty } else { ty.element().unwrap_or(ty) }
     }

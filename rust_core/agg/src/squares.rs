@@ -29,7 +29,7 @@ impl Squares {
         }
     }
 
-    /// Adds a value that is not NULL. 22003 if a sum gets too long.
+    /// Adds a value that is not NULL. Fails with 22003 if a sum overflows.
     pub fn add(&mut self, value: ValueRef<'_>) -> Result<()> {
         match (self, value.to_datum()) {
             (Self::Floats(sums), Datum::Float4(value)) => add_float(sums, value.into()),
@@ -77,7 +77,7 @@ impl Squares {
         }
     }
 
-    /// The result; NULL without values, or for a sample of one. 22003 if it overflows.
+    /// The result; NULL without values, or for a sample of one. Fails with 22003 if it overflows.
     pub fn finish(&self, Spread { is_sample, is_root }: Spread) -> Result<Datum> {
         let count = match self {
             Self::Numerics([values, _]) => values.count,
@@ -112,7 +112,7 @@ impl Squares {
         out.extend(parts.concat());
     }
 
-    /// Reads all that is left, as sums of the kind that it has.
+    /// Deserializes the remaining bytes as sums of this state's kind.
     pub fn read(&mut self, reader: &mut Reader<'_>) -> Result<()> {
         let length = reader.u32().map_err(short)?;
         let first = &mut Reader::new(reader.take(length as usize).map_err(short)?);

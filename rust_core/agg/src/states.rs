@@ -12,19 +12,19 @@ use crate::squares::Squares;
 use crate::sums::{FloatSum, IntegerSum, LengthSum, NumericSum};
 use crate::vectors::VectorSum;
 
-/// The number of the format of serialized states, their first byte.
+/// The format version of serialized states, stored in their first byte.
 pub const STATE_FORMAT: u8 = 1;
 
-/// To which group each row that counts belongs.
+/// The group of each selected row.
 #[derive(Clone, Copy, Debug)]
 pub enum Groups<'a> {
-    /// All to this one.
+    /// All rows belong to this group.
     One(u32),
-    /// One entry a row that counts, in order.
+    /// One entry per selected row, in order.
     Each(&'a [u32]),
 }
 
-/// The part of an aggregation that states do. The numbers are those of the bound query's codec.
+/// The phase of an aggregation. The discriminants are those of the bound query's codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// From rows to values.
@@ -51,11 +51,11 @@ enum Vectors {
     Pieces(Vec<Pieces>),
 }
 
-/// The states of one aggregate, one a group.
+/// The states of one aggregate, one per group.
 #[derive(Clone, Debug)]
 pub struct States {
     aggregate: &'static Aggregate,
-    /// What the aggregate returns here.
+    /// The aggregate's concrete result type.
     ty: TypeId,
     phase: Phase,
     vectors: Vectors,
@@ -63,12 +63,12 @@ pub struct States {
 }
 
 impl States {
-    /// No group yet.
+    /// Creates states without any group.
     pub fn new(aggregate: &'static Aggregate) -> Self {
         Self::returning(aggregate, aggregate.ret)
     }
 
-    /// The same, of an aggregate whose result's type is told by its argument's.
+    /// Like `new`, for a polymorphic aggregate whose result type is `ty`.
     pub fn returning(aggregate: &'static Aggregate, ty: TypeId) -> Self {
         let vectors = match aggregate.function {
             Function::CountRows | Function::Count => Vectors::Counts(Vec::new()),
@@ -100,7 +100,7 @@ impl States {
         (self.vectors, self.heap_bytes) = (Self::new(self.aggregate).vectors, 0);
     }
 
-    /// What is computed.
+    /// The aggregate.
     pub fn aggregate(&self) -> &'static Aggregate {
         self.aggregate
     }
@@ -110,7 +110,7 @@ impl States {
         if self.phase == Phase::Partial { TypeId::BYTEA } else { self.ty }
     }
 
-    /// How many groups.
+    /// The number of groups.
     pub fn groups(&self) -> usize {
         match &self.vectors {
             Vectors::Counts(states) => states.len(),
@@ -128,7 +128,7 @@ impl States {
         }
     }
 
-    /// Makes groups `0..groups` be there; new ones are of no rows.
+    /// Extends the states to `groups` groups. New ones are empty.
     pub fn grow(&mut self, groups: usize) {
         assert!(groups >= self.groups(), "groups are not taken away");
         match &mut self.vectors {
@@ -149,8 +149,9 @@ impl States {
         }
     }
 
-    /// Accumulates the rows that count. `arguments` are none for `count(*)` alone; JSON has them as
-    /// the session shows them. 22003 when a numeric sum is too long, 22023 for a name that is none.
+    /// Accumulates the selected rows. `arguments` is empty only for `count(*)`. JSON aggregates
+    /// print values in the session's `format`. Fails with 22003 if a numeric sum overflows, and
+    /// with 22023 for an invalid object key.
     pub fn accumulate(
         &mut self,
         groups: Groups<'_>,
@@ -279,7 +280,7 @@ impl States {
         Ok(())
     }
 
-    /// Adds the state of a group of other states of the same aggregate. 22003 as `accumulate`.
+    /// Merges a group of `other`, which is of the same aggregate. Fails with 22003 on overflow.
     pub fn combine(&mut self, group: usize, other: &Self, other_group: usize) -> Result<()> {
         assert_eq!(self.aggregate, other.aggregate, "states of one aggregate");
         let greater = self.aggregate.function == Function::Max;
@@ -342,8 +343,8 @@ impl States {
         Ok(())
     }
 
-    /// Appends the state of a group, as the crate's head draws it. 54000 for a text that is longer
-    /// than a row.
+    /// Serializes a group's state in the format that the crate's docs describe. Fails with 54000
+    /// for a text that is longer than a row.
     pub fn serialize(&self, group: usize, out: &mut Vec<u8>) -> Result<()> {
         out.push(STATE_FORMAT);
         match &self.vectors {
@@ -378,8 +379,8 @@ impl States {
         Ok(())
     }
 
-    /// Adds a serialized state of the same aggregate to a group. XX001 when the bytes are none,
-    /// 22003 as `accumulate`.
+    /// Merges a serialized state of the same aggregate into a group. Fails with XX001 for malformed
+    /// bytes, and with 22003 on overflow.
     pub fn combine_bytes(&mut self, group: usize, bytes: &[u8]) -> Result<()> {
         let mut one = Self::returning(self.aggregate, self.ty);
         one.grow(1);
@@ -400,7 +401,7 @@ impl States {
         })
     }
 
-    /// The value of a group. 22003 when it does not fit its type.
+    /// The value of a group. Fails with 22003 when it does not fit its type.
     pub fn finish(&self, group: usize) -> Result<Datum> {
         if self.phase == Phase::Partial {
             let mut state = Vec::with_capacity(32);
@@ -447,7 +448,7 @@ impl States {
         Ok(out)
     }
 
-    /// Bytes of memory, for accounts.
+    /// The size in bytes, for memory accounting.
     pub fn size_bytes(&self) -> usize {
         let state = match &self.vectors {
             Vectors::Counts(_) => size_of::<i64>(),
@@ -544,13 +545,13 @@ fn resizing(
     Ok(())
 }
 
-/// No table has 2^63 rows, so that only wrong bytes add up to more.
+/// Adds two counts. No table has 2^63 rows, so an overflow means corrupt bytes.
 pub(crate) fn add_counts(a: i64, b: i64) -> Result<i64> {
     a.checked_add(b).filter(|&sum| sum >= 0).ok_or_else(|| corrupt("has an impossible count"))
 }
 
 impl Groups<'_> {
-    /// The group of the row at a place among those that count.
+    /// The group of the selected row at position `place`.
     fn at(self, place: usize) -> usize {
         match self {
             Self::One(group) => group as usize,
@@ -559,7 +560,7 @@ impl Groups<'_> {
     }
 }
 
-/// Calls `f(group, row)` for each row that counts and is not NULL.
+/// Calls `f(group, row)` for each selected row that is not NULL.
 fn each_row(
     groups: Groups<'_>,
     column: &Column,
@@ -588,7 +589,7 @@ fn each_row(
     }
 }
 
-/// Keeps the greater or the lesser; of equal ones the new one. `heap_bytes` counts what is kept.
+/// Keeps the greater or lesser value, and the new one on a tie. `heap_bytes` tracks the kept value.
 fn keep_extreme(state: &mut Datum, value: ValueRef<'_>, greater: bool, heap_bytes: &mut usize) {
     if value.is_null() {
         return;

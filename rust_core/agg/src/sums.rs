@@ -25,7 +25,7 @@ pub(crate) struct FloatSum {
     pub sum: ExactSum,
 }
 
-/// Months, days and microseconds, each exact.
+/// A sum of intervals: months, days and microseconds, each exact.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LengthSum {
     pub count: i64,
@@ -87,7 +87,7 @@ impl NumericSum {
 }
 
 impl FloatSum {
-    /// Adds a value; bytes of memory that took.
+    /// Adds a value, and returns the bytes that it allocated.
     pub fn add(&mut self, value: f64) -> usize {
         let before = self.sum.heap_bytes();
         self.count += 1;
@@ -107,7 +107,7 @@ impl FloatSum {
         if is_single {
             return Ok(Datum::Float4(sum as f32));
         }
-        // PostgreSQL's average begins with 0, which no -0 turns into -0.
+        // PostgreSQL's average starts from 0, so adding -0 never gives -0.
         Ok(Datum::Float8(if average { (sum + 0.0) / self.count as f64 } else { sum }))
     }
 

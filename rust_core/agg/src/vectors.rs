@@ -24,7 +24,8 @@ impl VectorSum {
         }
     }
 
-    /// Adds a vector, and returns the bytes of memory that took. 22000 for other dimensions.
+    /// Adds a vector, and returns the bytes that it allocated. Fails with 22000 if its dimensions
+    /// differ.
     pub fn add(&mut self, vector: &[f32], is_average: bool) -> Result<usize> {
         let new_bytes = if self.0.is_empty() { vector.len() * size_of::<FloatSum>() } else { 0 };
         self.expect(vector.len(), is_average)?;
@@ -57,7 +58,7 @@ impl VectorSum {
             .map(Datum::Vector)
     }
 
-    /// Appends each sum behind its length.
+    /// Serializes each sum, prefixed with its length.
     pub fn write(&self, out: &mut Vec<u8>) {
         let mut bytes = Vec::new();
         for sum in &self.0 {
@@ -67,7 +68,7 @@ impl VectorSum {
         }
     }
 
-    /// Reads all that is left.
+    /// Deserializes a state from the remaining bytes.
     pub fn read(reader: &mut Reader<'_>) -> Result<Self> {
         let mut sums = Vec::new();
         while !reader.is_empty() {

@@ -6,7 +6,7 @@
 
 use phantom_base::{Error, Map, Result, SqlState, sqlstate};
 
-/// The most statements that stay prepared. Beyond it, all are prepared anew.
+/// The most statements that stay prepared. Beyond it, all are prepared again.
 const PREPARED_MAX: usize = 512;
 /// The most bytes of rows that one call returns.
 pub const RESULT_BYTES_MAX: usize = 64 << 20;

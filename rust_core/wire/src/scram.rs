@@ -239,7 +239,7 @@ impl Exchange {
         let nonce = format!("{nonce}{}", self.nonce);
         let Verifier { salt, iterations, .. } = &self.verifier;
         let said = format!("r={nonce},s={},i={iterations}", Base64::encode_string(salt));
-        // What the client has to say of the binding once more.
+        // The channel binding data that the client must repeat in its final message.
         let mut header = format!("{flag},,").into_bytes();
         header.extend(self.end_point.filter(|_| is_bound).unwrap_or_default());
         let header = Base64::encode_string(&header);
@@ -247,7 +247,7 @@ impl Exchange {
         Ok(Challenge { verifier: self.verifier, is_bound, header, nonce, said, before })
     }
 
-    /// Whether what a client says of bindings fits what it has chosen and what it was offered.
+    /// Checks the client's channel binding flag against the chosen mechanism and the offered ones.
     fn check_flag(&self, flag: &str, is_bound: bool) -> Result<()> {
         match flag {
             "n" | "y" if is_bound => Err(malformed(
@@ -385,7 +385,7 @@ pub(crate) mod tests {
         Exchange { verifier: pencil(), nonce: NONCE.to_owned(), end_point: None }
     }
 
-    /// What a client that knows a password says last, for a binding as it has it.
+    /// The final message of a client that knows the password, with this channel binding data.
     pub(crate) fn answer(password: &str, first: &str, challenge: &str, binding: &[u8]) -> String {
         let (_, bare) = first.split_once(",,").unwrap();
         let attributes: Vec<&str> = challenge.split(',').map(|it| &it[2..]).collect();
@@ -411,7 +411,7 @@ pub(crate) mod tests {
 
     #[test]
     fn a_verifier_is_kept_in_the_form_of_postgresql() {
-        // What PostgreSQL 15 keeps of "pencil", with the salt of the RFC.
+        // PostgreSQL 15's verifier for "pencil", with the salt of the RFC.
         let text = "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==\
             $WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=\
             :wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU=";
@@ -475,7 +475,7 @@ pub(crate) mod tests {
                 }
             }
         }
-        // Who was told that there is no binding was lied to.
+        // A client that was offered no channel binding has suffered a downgrade.
         let first = FIRST.replace("n,,", "y,,");
         let error = bound().challenge(MECHANISM, first.as_bytes()).unwrap_err();
         assert_eq!(error.message, "SCRAM channel binding negotiation error");

@@ -11,7 +11,7 @@ use phantom_base::{Random, SeededRandom};
 use phantom_types::{Array, Column, Datum, Interval, Numeric, Selection, SessionFormat, TypeId};
 use proptest::prelude::*;
 
-/// A type for one that stands for others.
+/// A concrete type to use for a pseudo-type.
 fn concrete(ty: TypeId) -> TypeId {
     match ty {
         TypeId::ANYARRAY => TypeId::INT4_ARRAY,
@@ -34,7 +34,7 @@ fn value_of(oid: u32, rows: &[Datum]) -> Result<Datum, String> {
 }
 
 fn accumulate(states: &mut States, groups: Groups<'_>, aggregate: &Aggregate, rows: &[Datum]) {
-    // Where there are two arguments, a row is both.
+    // An aggregate with two arguments gets each value as both.
     let column = |ty: &TypeId| Column::from_datums(concrete(*ty), rows);
     let arguments: Vec<Column> = aggregate.args.iter().map(column).collect();
     let (all, format) = (Selection::All(rows.len()), SessionFormat::default());
@@ -90,7 +90,7 @@ fn sums_that_fit_no_type_are_refused() {
     assert_eq!(overflow, "22003: value out of range: overflow");
     let mut states = States::new(aggregate(2108).unwrap());
     states.grow(1);
-    // A state of as many rows as no test has time for.
+    // Forge a state with more rows than a test could accumulate.
     let mut bytes = vec![1];
     bytes.extend(3_i64.to_le_bytes());
     bytes.extend((1_i128 << 64).to_le_bytes());
@@ -139,7 +139,7 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::PG_LSN => any::<u64>().prop_map(Datum::Lsn).boxed(),
         TypeId::TEXT => "[a-c\u{e9}]{0,4}".prop_map(|text| Datum::text(&text)).boxed(),
         TypeId::BPCHAR => "[a-c]{4}".prop_map(|text| Datum::Padded(text.into())).boxed(),
-        // Of one length, or there is no array of them.
+        // All have one length, since `array_agg` cannot stack others.
         TypeId::INT4_ARRAY => any::<[i32; 2]>()
             .prop_map(move |pair| Array::of(ty, &pair.map(Datum::Int4)))
             .prop_map(|array| Datum::Array(array.into()))
@@ -163,7 +163,7 @@ fn case() -> impl Strategy<Value = (&'static Aggregate, Vec<Datum>, u64)> {
     })
 }
 
-/// Equal as SQL has it: of equal values any may be kept.
+/// Equality as in SQL, since an aggregate may keep any of several equal values.
 fn same(a: &Result<Datum, String>, b: &Result<Datum, String>) -> bool {
     match (a, b) {
         (Ok(a), Ok(b)) => a.compare(b).is_eq(),

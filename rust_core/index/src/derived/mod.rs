@@ -32,7 +32,7 @@ pub use self::refresh::Refresh;
 pub(crate) use self::segment::binary_search;
 pub use self::segment::{Bytes, Files, Part, Segment, remove_files_except};
 
-/// What the bodies of an index's segments contain.
+/// The format of an index's segment bodies.
 pub trait Format: Send + Sync + 'static {
     /// A body that is being built.
     type Builder: Send;

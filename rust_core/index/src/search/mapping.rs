@@ -88,7 +88,7 @@ pub struct Mapping {
     places: Map<String, Place>,
 }
 
-/// What a document has that its mapping does not allow, or does not name.
+/// The parts of a document that its mapping rejects or does not name.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Finding {
     /// The first violation.

@@ -1,4 +1,5 @@
-//! What one shard is asked. Fields are named by their positions in the mapping, and values have the field's type.
+//! The request to one shard. Fields are named by their positions in the mapping, and values have
+//! the field's type.
 
 use phantom_base::Result;
 use serde::Deserialize;

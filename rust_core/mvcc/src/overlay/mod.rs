@@ -224,7 +224,7 @@ impl View {
     /// Reads the row of a key, blocking on the disk if necessary.
     ///
     /// # Errors
-    /// Those of storage.
+    /// Any error from storage.
     pub fn get(&self, key: &[u8]) -> Result<Option<Seen<'_>>, Error> {
         match self.own(key) {
             Some(own) => Ok(own.as_seen()),
@@ -235,7 +235,7 @@ impl View {
     /// Reads the stored row of a key, ignoring the buffered writes.
     ///
     /// # Errors
-    /// Those of storage.
+    /// Any error from storage.
     pub fn before(&self, key: &[u8]) -> Result<Option<Seen<'_>>, Error> {
         Ok(self.reader.get(key)?.map(Seen::Stored))
     }
@@ -253,7 +253,7 @@ impl View {
     /// Reads the row of a key from memory only; never blocks on the disk.
     ///
     /// # Errors
-    /// Those of storage.
+    /// Any error from storage.
     pub fn get_cached(&self, key: &[u8]) -> Result<Cached<Option<Seen<'_>>>, Error> {
         if let Some(own) = self.own(key) {
             return Ok(Cached::Hit(own.as_seen()));
@@ -267,7 +267,7 @@ impl View {
     /// See `Reader::intents_over`.
     ///
     /// # Errors
-    /// Those of storage.
+    /// Any error from storage.
     pub fn intents_over(
         &self,
         keys: &[Vec<u8>],
@@ -279,7 +279,7 @@ impl View {
     /// Scans the rows in `start..end` in key order.
     ///
     /// # Errors
-    /// Those of storage.
+    /// Any error from storage.
     pub fn scan(&self, start: &[u8], end: &[u8]) -> Result<ViewIter, Error> {
         self.scan_towards(Direction::Forward, start, end)
     }
@@ -287,7 +287,7 @@ impl View {
     /// Scans the rows in `start..end` in the given direction.
     ///
     /// # Errors
-    /// Those of storage.
+    /// Any error from storage.
     pub fn scan_towards(
         &self,
         direction: Direction,
@@ -348,7 +348,7 @@ impl ViewIter {
     /// The next row.
     ///
     /// # Errors
-    /// Those of storage.
+    /// Any error from storage.
     #[inline]
     #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, Error> {

@@ -97,7 +97,7 @@ pub enum Activity {
     },
 }
 
-/// What comes after the end of a transaction.
+/// The work that follows the end of a transaction.
 #[derive(Debug)]
 pub enum After {
     /// The rest of a query string.

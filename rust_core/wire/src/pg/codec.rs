@@ -75,7 +75,7 @@ pub enum Frontend {
     Bind(Bind),
     /// Asks for the shape of a statement or portal.
     Describe(Target, String),
-    /// Runs a portal for at most so many rows; 0 is all.
+    /// Runs a portal, up to a row limit; 0 means no limit.
     Execute {
         /// The portal's name.
         portal: String,
@@ -384,7 +384,7 @@ pub fn write_encoded(out: &mut Vec<u8>, text: &str, encoding: Encoding) {
     out.push(0);
 }
 
-/// Appends an ErrorResponse, or a NoticeResponse for what is not an error.
+/// Appends an ErrorResponse, or a NoticeResponse for a lower severity.
 pub fn write_error(out: &mut Vec<u8>, error: &Error, encoding: Encoding) {
     let kind = if error.severity >= Severity::Error { b'E' } else { b'N' };
     write_message(out, kind, |out| {

@@ -64,7 +64,7 @@ pub fn encode_lossy(encoding: Encoding, text: &str) -> Cow<'_, [u8]> {
 /// Converts the value at the end of `out`, from `start` on. `binary` is its type if it is in binary format.
 ///
 /// # Errors
-/// Those of `encode`.
+/// As `encode`.
 pub fn encode_tail(
     encoding: Encoding,
     binary: Option<TypeId>,
@@ -84,7 +84,7 @@ pub fn encode_tail(
 /// Converts a client's value. `binary` is its type if it is in binary format.
 ///
 /// # Errors
-/// Those of `decode`.
+/// As `decode`.
 pub fn decode_value(
     encoding: Encoding,
     binary: Option<TypeId>,

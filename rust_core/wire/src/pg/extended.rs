@@ -318,7 +318,7 @@ impl PgSession {
     }
 }
 
-/// What Execute wants: so many rows at most, 0 being all.
+/// The fetch for an Execute message. A `rows_max` of 0 means all rows.
 fn for_execute(portal: String, rows_max: u32, formats: Vec<i16>) -> Fetch {
     let wanted = (rows_max != 0).then(|| rows_max.into());
     Fetch { portal, wanted, formats, by: For::Execute, got: 0 }

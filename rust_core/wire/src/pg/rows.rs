@@ -157,7 +157,7 @@ impl PgSession {
     }
 }
 
-/// Writes values of a result as their client wants them.
+/// Writes result values in the formats that the client requested.
 struct ValueWriter {
     are_binary: Vec<bool>,
     session: Arc<SessionFormat>,
@@ -191,8 +191,8 @@ impl ValueWriter {
 /// Bytes of the longest integer, with its sign.
 const DIGITS_MAX: usize = 20;
 
-/// The digits of an integer. Formatting by `std` takes several times as long, and most of what results
-/// have is integers.
+/// The digits of an integer. Formatting by `std` takes several times as long, and most result
+/// values are integers.
 fn decimal(number: i64, digits: &mut [u8; DIGITS_MAX]) -> &[u8] {
     let mut rest = number.unsigned_abs();
     let mut start = DIGITS_MAX;

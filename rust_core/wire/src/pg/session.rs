@@ -215,7 +215,7 @@ impl PgSession {
         Some(self.unread().len()).filter(|bytes| *bytes > INPUT_SLACK_BYTES).unwrap_or(0)
     }
 
-    /// How long the message at the front of the input says that it is.
+    /// The declared length of the message at the front of the input.
     fn next_message_bytes(&self) -> usize {
         if self.phase == Phase::Entering {
             return 0; // It is short, or refused.
@@ -437,7 +437,7 @@ impl PgSession {
         self.sendable > self.taken
     }
 
-    /// Takes output that may be sent, at most so many bytes.
+    /// Takes up to `bytes_max` bytes of output that may be sent.
     pub fn take_out(&mut self, bytes_max: usize) -> Option<Vec<u8>> {
         if self.taken == 0 && self.sendable == self.out.len() && self.sendable <= bytes_max {
             // Everything is taken, so move the buffer instead of copying it.
@@ -447,7 +447,8 @@ impl PgSession {
         let end = self.sendable.min(self.taken.saturating_add(bytes_max));
         let bytes = self.out.get(self.taken..end).filter(|bytes| !bytes.is_empty())?.to_vec();
         self.taken = end;
-        // What is moved is never more than what has left since the last time.
+        // Compacting moves no more bytes than were sent since the last time, so its cost is
+        // amortized.
         if self.taken >= self.out.len() / 2 {
             self.out.drain(..self.taken);
             self.sendable -= self.taken;

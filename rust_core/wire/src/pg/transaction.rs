@@ -267,7 +267,7 @@ impl PgSession {
     }
 
     pub(super) fn commit_outcome(&mut self, tag: &str, after: After, outcome: Outcome) {
-        // Whatever has come of it, the transaction is over.
+        // Whatever the outcome, the transaction is over.
         self.transaction.is_known = false;
         self.transaction.savepoints.clear();
         match outcome {

@@ -33,13 +33,13 @@ const IS_DEAD: &str = "(k.kind = 6 OR k.expires <= phantom.clock())";
 const AS_STRING: &str = "kind = 1, version = excluded.version, \
                          generation = NULL, count = NULL, bytes = NULL, head = NULL";
 
-/// What a read replies with.
+/// The kind of reply to a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Read {
     Get,
     Many,
     Exists,
-    /// The time to live, in units of so many milliseconds.
+    /// The time to live, in units of this many milliseconds.
     Ttl(i64),
 }
 

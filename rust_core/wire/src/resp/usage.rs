@@ -37,7 +37,7 @@ impl Uses {
     }
 }
 
-/// What the Redis listener of one node has served.
+/// The counters of one node's Redis listener.
 #[derive(Debug, Default)]
 pub struct Usage {
     /// Commands that the shortcut has answered.

@@ -27,7 +27,7 @@ use crate::derived::Segment;
 const BUCKETS_MAX: usize = 1_000_000;
 const MEMORY_BYTES_MAX: usize = 256 << 20;
 
-/// What the collectors of a request have used.
+/// The resources that a request's collectors have used.
 #[derive(Default)]
 struct Used {
     buckets: usize,

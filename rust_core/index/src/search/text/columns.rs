@@ -12,7 +12,7 @@ use super::{RowSet, failed};
 use crate::search::bad_request;
 use crate::search::mapping::{Field, FieldType, Scalar};
 
-/// What the values of a column stand for.
+/// The type that a column's values encode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Int,

@@ -383,7 +383,7 @@ impl Plan {
         Ok(Matches::Scorer(self.0.scorer(segment, scores)?, scores))
     }
 
-    /// The same, as a set.
+    /// The matches in a segment, as a set.
     pub fn set(&self, segment: &Segment<TextBody>) -> Result<RowSet> {
         self.0.set(segment)
     }

@@ -33,7 +33,7 @@ const ROWS_MAX: usize = 500;
 const LONG_ROWS: usize = 8_000;
 /// The parameters of one INSERT, which the protocol counts in 16 bits.
 const PARAMETERS_MAX: usize = 60_000;
-/// Rows whose values are of so many bytes are inserted though they are few.
+/// The size of the buffered values at which an INSERT starts, however few rows there are.
 const BYTES_MAX: usize = 1 << 20;
 /// Characters of a bad value that its error shows.
 const SHOWN_MAX: usize = 100;
@@ -44,15 +44,15 @@ pub(super) struct Incoming {
     after: After,
     reader: Reader,
     encoding: Encoding,
-    /// Values of the rows that wait.
+    /// The values of the buffered rows.
     values: Vec<Datum>,
     bytes: usize,
-    /// The INSERT of so many rows that was prepared last.
+    /// The most recently prepared INSERT, with its number of rows.
     insert: Option<(usize, Arc<Prepared>)>,
     /// The first and the last line of the rows that are inserted.
     inserted: (u64, u64),
     copied: u64,
-    /// The client has sent all.
+    /// Whether the client has sent all its data.
     is_all: bool,
     /// An error in a row that was read ahead during an INSERT.
     failed: Option<Error>,
@@ -103,7 +103,7 @@ impl Incoming {
         error.with_position(0).with_context(format!("COPY {table}, {place}"))
     }
 
-    /// Rows that wait.
+    /// The number of buffered rows.
     fn rows(&self) -> usize {
         self.values.len() / columns_of(&self.copy).len().max(1)
     }
@@ -194,7 +194,7 @@ impl PgSession {
         self.fail(error, &incoming.after);
     }
 
-    /// Reads rows, inserts them when there are many, and ends where the data do.
+    /// Reads rows, inserts each full batch, and finishes at the end of the data.
     fn go_on_copying(&mut self) {
         match self.copy_rows() {
             Ok(()) => {}
@@ -211,7 +211,7 @@ impl PgSession {
         {
             return false;
         }
-        // Rows that have come go first: a message may have more of them than an INSERT takes.
+        // Buffered input goes first: one message may hold more rows than an INSERT takes.
         let read = self.read_rows();
         self.incoming.as_mut().expect("it has room").failed = read.err();
         if !self.incoming.as_deref().is_some_and(has_room) {
@@ -264,7 +264,7 @@ impl PgSession {
         Ok(())
     }
 
-    /// Reads rows until there are many, or no whole one is left.
+    /// Reads rows until the batch is full, or no complete row is left.
     fn read_rows(&mut self) -> Result<()> {
         let eval = self.eval();
         let incoming = self.incoming.as_mut().expect("the caller looked");
@@ -401,7 +401,7 @@ impl PgSession {
     }
 }
 
-/// What `CopyInResponse` and `CopyOutResponse` say.
+/// Writes the body of `CopyInResponse` and `CopyOutResponse`.
 fn head(is_binary: bool, columns: usize, out: &mut Vec<u8>) {
     let form = u16::from(is_binary);
     out.push(u8::from(is_binary));

@@ -9,7 +9,7 @@ use phantom_types::codec::row::ROW_BYTES_MAX;
 
 use crate::pg::encoding::decode;
 
-/// What binary data begin with.
+/// The signature that starts the binary format.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
 
 /// The raw fields of a row; `None` is NULL.
@@ -31,14 +31,14 @@ pub struct Reader {
     line_end: Option<u8>,
     /// Line ends inside the quotes of the unfinished row.
     quoted_lines: u64,
-    /// Where the next row begins, and how far it was looked through.
+    /// The offset of the next row, and the offset up to which it has been scanned.
     start: usize,
     at: usize,
     /// Whether `at` is inside quotes.
     is_quoted: bool,
-    /// Whether the header was passed.
+    /// Whether the header has been consumed.
     has_begun: bool,
-    /// Whether the end was marked: what follows means nothing.
+    /// Whether the end marker was read. Later input is ignored.
     has_ended: bool,
     /// Lines that were read, or rows of binary data.
     lines: u64,
@@ -164,7 +164,8 @@ impl Reader {
         Ok(())
     }
 
-    /// The values of a line without quotes or backslashes, which most are: they are read where they lie.
+    /// The fields of a line without quotes or backslashes, the common case. They are borrowed in
+    /// place.
     fn plain_fields<'a>(&self, line: &'a [u8]) -> Fields<'a> {
         let mut fields = Vec::with_capacity(self.columns.len());
         let values = line.split(|byte| *byte == self.form.delimiter);
@@ -240,7 +241,8 @@ impl Reader {
         Ok(line)
     }
 
-    /// Refuses a row of which so many bytes have come, if that is too many. `lines` is then its first line.
+    /// Refuses a row once more than `ROW_BYTES_MAX` of it has arrived. `lines` is then its first
+    /// line.
     fn check_length(&mut self, bytes: usize) -> Result<()> {
         if bytes <= ROW_BYTES_MAX {
             return Ok(());
@@ -266,7 +268,7 @@ impl Reader {
         self.check_length(binary_row_bytes(&self.buffer[self.start..]))?;
         let rest = &self.buffer[self.start..];
         if rest.is_empty() {
-            // The end need not be marked, and pgx does not.
+            // The trailer is optional, and pgx omits it.
             return Ok(None);
         }
         let Some((row, length)) = binary_row(rest)? else { return cut() };
@@ -278,14 +280,14 @@ impl Reader {
     }
 }
 
-/// What binary data have next, and how long it is; `None` if it has not come whole.
+/// The next part of binary data and its length; `None` if it is still incomplete.
 type Part<'a> = Option<(Option<Fields<'a>>, usize)>;
 
 fn number<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at + N)?.try_into().ok()
 }
 
-/// Signature, flags, extension: how long they are, if they have come whole.
+/// The length of the header (signature, flags, extension), once it is complete.
 fn binary_head(bytes: &[u8]) -> Result<Option<usize>> {
     let begins = bytes.len().min(SIGNATURE.len());
     if bytes[..begins] != SIGNATURE[..begins] {
@@ -298,7 +300,7 @@ fn binary_head(bytes: &[u8]) -> Result<Option<usize>> {
     Ok((bytes.len() >= end).then_some(end))
 }
 
-/// The least length of the next row, from the field lengths that have come.
+/// The minimum length of the next row, from the field lengths received so far.
 fn binary_row_bytes(bytes: &[u8]) -> usize {
     let mut end = 2;
     for _ in 0..number(bytes, 0).map_or(0, i16::from_be_bytes) {

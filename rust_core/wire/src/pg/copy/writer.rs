@@ -109,7 +109,7 @@ fn write_escaped(form: &CopyForm, text: &str, out: &mut Vec<u8>) {
     }
 }
 
-/// A value is quoted where it could be read as something else.
+/// A value is quoted if it would otherwise be misread.
 fn write_csv(form: &CopyForm, text: &str, is_alone: bool, out: &mut Vec<u8>) {
     let is_special = |byte| [form.delimiter, form.quote, b'\n', b'\r'].contains(&byte);
     if text != form.null && !text.bytes().any(is_special) && !(is_alone && text == "\\.") {

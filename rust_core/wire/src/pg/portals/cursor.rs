@@ -34,7 +34,7 @@ impl PgSession {
             Body::Query(_) | Body::Schema(_) | Body::Copy(_) | Body::Declare(_) | Body::Lock(_) => {
                 true
             }
-            // It runs a portal that was bound and no more.
+            // FETCH starts a portal that was bound but has not run yet.
             Body::Utility(Utility::Fetch(FetchRows { cursor, .. })) => {
                 self.portals.get(cursor).is_some_and(|portal| portal.rest.is_none())
             }
@@ -112,7 +112,7 @@ impl PgSession {
             self.fail(&Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message), &after);
             return;
         }
-        // What else is wrong with its query is told when rows are wanted.
+        // Other errors of its query are reported when rows are fetched.
         if let Err(error) = needs::check(&query.needs, &self.settings.format().names) {
             self.fail(&error, &after);
             return;
@@ -155,7 +155,8 @@ impl PgSession {
         let by = if *is_move { For::Move(after) } else { For::Fetch(after) };
         let fetch = Fetch { portal: cursor.clone(), wanted: *count, formats, by, got: 0 };
         if is_new {
-            // Bound by a message, and not run: a driver may skip rows before it asks for any.
+            // The portal was bound by a message and has not run: a driver may skip rows before it
+            // fetches any.
             self.run_portal(statement, parameters, fetch, false);
         } else {
             self.go_on_fetching(fetch);

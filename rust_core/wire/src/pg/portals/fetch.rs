@@ -33,7 +33,7 @@ impl PgSession {
     pub(in crate::pg) fn fetch_outcome(&mut self, fetch: Fetch, outcome: Outcome) {
         let rest = self.rest_of(&fetch.portal);
         match outcome {
-            // Nothing else is here: whatever was has been sent before more is asked for.
+            // The buffer is empty, because all rows are sent before more are requested.
             Outcome::Rows(batch) => rest.put_first(batch),
             Outcome::Done { rows, notices } => {
                 rest.end = Some(Ok(rows));
@@ -79,7 +79,7 @@ impl PgSession {
         }
         let rest = self.rest_of(&fetch.portal);
         if let Some(batch) = rest.pop() {
-            // As if it came now: it waits like all rows while the client does not read.
+            // Treat it as newly arrived: like all rows, it waits while the client does not read.
             self.answer_later(Outcome::Rows(batch), Activity::Executing(fetch));
             return;
         }
@@ -102,7 +102,8 @@ impl PgSession {
             (For::Execute, None) => codec::write_message(&mut self.out, b's', |_| {}),
             (For::Execute, Some(rows)) => {
                 let statement = self.portal(&portal).statement.clone();
-                // What returns rows tells of those of its last Execute, as PostgreSQL does.
+                // As in PostgreSQL, the tag of a statement that returns rows counts only those of
+                // its last Execute.
                 let is_silent = statement.is_write() && statement.columns.is_empty();
                 self.command_complete(&statement, if is_silent { rows } else { got });
             }

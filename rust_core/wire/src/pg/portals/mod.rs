@@ -48,11 +48,11 @@ pub(super) struct Portal {
     pub rest: Option<Rest>,
     /// The savepoint depth at its creation.
     pub depth: usize,
-    /// How long it lasts.
+    /// Its lifetime.
     pub life: Life,
 }
 
-/// How long a portal lasts.
+/// A portal's lifetime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Life {
     /// As long as its transaction.
@@ -68,7 +68,7 @@ pub(super) enum Life {
 pub(super) struct Rest {
     /// The buffered batches.
     batches: VecDeque<Batch>,
-    /// How many of the first batch were sent.
+    /// The number of rows of the first batch that were already sent.
     sent: usize,
     /// The size of the buffered batches.
     bytes: usize,
@@ -82,7 +82,7 @@ impl Rest {
         Self { end: Some(Ok(0)), ..Self::default() }
     }
 
-    /// Takes the first batch that is here.
+    /// Takes the first buffered batch.
     fn pop(&mut self) -> Option<Batch> {
         let batch = self.batches.pop_front()?;
         self.bytes -= batch.size_bytes();
@@ -95,7 +95,7 @@ impl Rest {
         self.batches.push_front(batch);
     }
 
-    /// Puts a batch behind those that are here.
+    /// Buffers a batch at the back.
     fn put_last(&mut self, batch: Batch) {
         self.bytes += batch.size_bytes();
         self.batches.push_back(batch);
@@ -114,7 +114,7 @@ impl Portal {
         matches!(self.statement.body, Body::Utility(_))
     }
 
-    /// Whether it is a query that writes nothing, which is what a cursor can be.
+    /// Whether it is a query that writes nothing, as a cursor must be.
     fn reads_rows(&self) -> bool {
         matches!(&self.statement.body, Body::Query(planned) if !planned.query.is_write())
     }
@@ -129,9 +129,9 @@ impl PgSession {
     /// Adds a portal.
     ///
     /// # Errors
-    /// `42P03` for a name that is taken, unless it is the unnamed one's; `53400` for too many.
+    /// `42P03` for a duplicate name, except the empty one; `53400` for too many portals.
     pub(super) fn add_portal(&mut self, name: &str, mut portal: Portal) -> Result<()> {
-        /// Portals that one session keeps.
+        /// The maximum number of portals per session.
         const PORTALS_MAX: usize = 256;
         if !name.is_empty() && self.portals.contains_key(name) {
             let message = format!("cursor \"{name}\" already exists");

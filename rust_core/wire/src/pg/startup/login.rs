@@ -28,14 +28,14 @@ pub struct Entering {
     asked: Option<(Login, Proof)>,
 }
 
-/// How far the exchange is.
+/// The stage of the SCRAM exchange.
 #[derive(Debug)]
 enum Proof {
-    /// The client chooses how it proves itself.
+    /// The client must choose a mechanism.
     Begun(Exchange),
-    /// It has chosen, and said nothing else.
+    /// The client has chosen a mechanism, but not sent its first message.
     Chosen(Exchange, String),
-    /// It knows what its proof has to cover.
+    /// The challenge was sent, and the client's proof is awaited.
     Challenged(Challenge),
 }
 
@@ -149,7 +149,7 @@ pub(super) mod tests {
     use crate::scram::tests::answer;
 
     impl Login {
-        /// That of a role that may log in, whose password nobody asks for.
+        /// The login of a role that may log in without a password.
         pub fn trusted() -> Self {
             let verifier = Verifier::of_nobody(b"", "");
             Self {
@@ -219,7 +219,7 @@ pub(super) mod tests {
             String::from_utf8_lossy(&bytes).into_owned()
         }
 
-        /// Answers with a password, and tells what is said to that.
+        /// Sends a proof for `password`, and returns the server's reply.
         fn try_password(&mut self, password: &str) -> String {
             self.say(&first("SCRAM-SHA-256", FIRST));
             let challenge = self.heard();

@@ -34,8 +34,8 @@ impl PgSession {
     pub(super) fn startup(&mut self, startup: Startup, plaintext_follows: bool) -> Result<()> {
         match startup {
             Startup::Encrypt => {
-                // Bytes behind the question were not encrypted and must not be read as if they
-                // were asked for later (CVE-2021-23214).
+                // Bytes after the request were not encrypted, and must not be read as if they had
+                // been sent later (CVE-2021-23214).
                 if plaintext_follows {
                     let message = "received unencrypted data after SSL request";
                     return Err(fatal(sqlstate::PROTOCOL_VIOLATION, message));
@@ -226,7 +226,7 @@ mod tests {
         Admission::Nobody(fatal(code, "a client from elsewhere must show a certificate"))
     }
 
-    /// What a client hears that begins as `role`.
+    /// The server's reply to a client that connects as `role`.
     fn heard(admission: Admission, role: &str) -> String {
         let mut session = PgSession::new(Identity { pid: 1, secret: 2 });
         session.admit(admission);

@@ -35,7 +35,7 @@ impl PgSession {
             Body::Schema(SchemaChange::CreateTable(CreateTable { name, on_commit, .. }))
                 if *on_commit != OnCommit::Preserve =>
             {
-                // One that is there already stays as it is.
+                // A table that already exists keeps its ON COMMIT action.
                 if self.settings.format().names.oid(&name.0, &name.1).is_none() {
                     self.clearing.new = Some((name.clone(), *on_commit));
                 }

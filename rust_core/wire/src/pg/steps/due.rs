@@ -20,7 +20,8 @@ impl PgSession {
         let constraints = self.settings.constraints();
         let keys = planned.tables.iter().flat_map(|table| &table.foreign_keys);
         let is_owed = |key: &&ForeignKey| {
-            // Where a parent is only looked up, nobody looks up its own.
+            // Skip the keys of a parent that is only looked up: their own parents are not in the
+            // plan.
             constraints.defers(key) && planned.tables.iter().any(|table| table.oid == key.parent)
         };
         self.transaction.owed.extend(keys.filter(is_owed).map(|key| key.oid));

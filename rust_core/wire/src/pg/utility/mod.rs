@@ -125,7 +125,7 @@ impl PgSession {
     /// Shows or changes a setting for a statement that is about to run.
     ///
     /// # Errors
-    /// Those of SHOW and SET.
+    /// As SHOW and SET.
     pub fn grant(&mut self, wish: Wish<'_>) -> Result<String> {
         match wish {
             Wish::Show(name) => self.settings.show(name),
@@ -212,7 +212,7 @@ impl PgSession {
     }
 }
 
-/// The error for what is only done outside of transaction blocks.
+/// The error for a command that cannot run inside a transaction block.
 fn inside_block(what: &str) -> Error {
     let message = format!("{what} cannot run inside a transaction block");
     Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message)

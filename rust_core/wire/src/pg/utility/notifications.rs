@@ -41,7 +41,7 @@ enum Action {
 #[derive(Debug, Default)]
 pub(in crate::pg) struct Notifications {
     channels: Set<Arc<str>>,
-    /// What the open transaction does when it commits.
+    /// The actions that the open transaction performs when it commits.
     pending: Vec<Action>,
     /// The notifications among those, and their size.
     queued: Set<Notification>,
@@ -106,7 +106,7 @@ impl Notifications {
 }
 
 impl PgSession {
-    /// Carries out what the transaction that ends has left pending.
+    /// Performs the pending actions of the committing transaction.
     pub(in crate::pg) fn commit_notifications(&mut self) {
         let own = &mut self.notifications;
         if own.pending.is_empty() {
