@@ -1,9 +1,9 @@
-"""Schema changes: what becomes of the tables that they name. Pure; `session` asks and answers.
+"""Decodes schema changes, and decides CREATE and DROP of relations. Pure; `session` does the I/O.
 
-A change comes with the descriptors of what it names as its transaction sees them, and is decided by
-them alone. The core writes what is decided with the transaction, if they are still those; else it
-asks again. `rust_core/sql/src/schema/write.rs` writes the other side of `decode`. Sequences have
-their names among those of tables.
+A change arrives with the descriptors of the objects that it names, as its transaction sees them,
+and is decided from those alone. The core writes the decision in the transaction if the descriptors
+are unchanged, and otherwise sends the change again. `rust_core/sql/src/schema/write.rs` writes what
+`decode` reads. Sequences share the namespace of tables.
 """
 
 from collections.abc import Sequence
@@ -74,7 +74,7 @@ def _placed(comment: Comment, table: Table) -> Comment:
 
 @dataclass(frozen=True, slots=True)
 class OwnSequence:
-    """A sequence that is made with a column: its number, how it came to it, the sequence's name."""
+    """A sequence created for a column: column number, kind (serial or identity), name, options."""
 
     column: int
     identity: int
@@ -84,10 +84,10 @@ class OwnSequence:
 
 @dataclass(frozen=True, slots=True)
 class CreateTable:
-    """CREATE TABLE; `table` has no numbers yet, `there` is what has its name.
+    """CREATE TABLE. `table` has no OIDs yet, and `there` is any relation with its name.
 
-    `taken` is what has the names of its indexes, as far as they were said; `related` are the tables
-    that it refers to.
+    `taken` has any relations that hold the explicit names of its indexes. `related` has the tables
+    that it references.
     """
 
     table: Table
@@ -101,13 +101,13 @@ class CreateTable:
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes: two a table and an index, one for the others."""
+        """The OIDs needed: two for the table and for each index, and one for each other object."""
         others = len(self.sequences) + len(self.table.checks)
         keys = NewForeignKey.NUMBERS * len(self.foreign_keys)
         return 2 + others + NewIndex.NUMBERS * len(self.indexes) + keys
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with as many unused numbers as are wanted. Raises `DuplicateTable`."""
+        """Return the new descriptors. Raises `DuplicateTable`."""
         if self.there is not None:
             return _is_there(self.table.name, if_not_exists=self.if_not_exists)
         said = next((holder for holder in self.taken if holder is not None), None)
@@ -140,7 +140,7 @@ class CreateTable:
 
 @dataclass(frozen=True, slots=True)
 class CreateSequence:
-    """CREATE SEQUENCE; `there` is what has its name."""
+    """CREATE SEQUENCE. `there` is any relation with its name."""
 
     numbers_wanted: ClassVar[int] = 1
 
@@ -151,7 +151,7 @@ class CreateSequence:
     there: Table | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with an unused number. Raises `DuplicateTable`."""
+        """Return the new descriptors. Raises `DuplicateTable`."""
         if self.there is not None:
             return _is_there(self.name, if_not_exists=self.if_not_exists)
         [oid] = numbers
@@ -160,7 +160,7 @@ class CreateSequence:
 
 @dataclass(frozen=True, slots=True)
 class AlterSequence:
-    """ALTER SEQUENCE; `options` are what it is like then, `there` is what has its name."""
+    """ALTER SEQUENCE. `options` are the new options, and `there` is the relation with its name."""
 
     name: str
     options: SequenceOptions
@@ -170,11 +170,11 @@ class AlterSequence:
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes: one if it begins anew, elsewhere."""
+        """The OIDs needed: one for new storage, if the sequence restarts."""
         return int(self.restarts)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide, with as many unused numbers. Raises `UndefinedTable`, `WrongObjectType`."""
+        """Return the new descriptors. Raises `UndefinedTable`, `WrongObjectType`."""
         if self.there is None:
             message = f'relation "{self.name}" does not exist'
             if not self.if_exists:
@@ -190,7 +190,7 @@ class AlterSequence:
 
 @dataclass(frozen=True, slots=True)
 class Drop:
-    """DROP of `names`, all of a `kind`; `there` has what has each, or `None`."""
+    """DROP of relations of one `kind`. `there` has the relation of each name, or `None`."""
 
     numbers_wanted: ClassVar[int] = 0
 
@@ -198,13 +198,13 @@ class Drop:
     names: tuple[str, ...]
     if_exists: bool
     cascades: bool
-    #: The numbers of sequences that go with columns of the tables.
+    #: The OIDs of the sequences that columns of the tables own.
     owned: tuple[int, ...]
     there: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide; no numbers are wanted.
+        """Return the new descriptors.
 
         Raises `UndefinedTable`, `WrongObjectType`, `StillDependedOn`.
         """
@@ -279,7 +279,7 @@ Change = (
 
 
 def decode(encoded: bytes) -> Change | WithSchema:
-    """Read a change with the descriptors of what it names."""
+    """Decode a change, with the descriptors of the objects that it names."""
     *fields, schema = cbor2.loads(encoded)
     change = _decode(fields)
     return change if schema is None else WithSchema(change, schema)

@@ -45,11 +45,11 @@ class DuplicateObject(PhantomError, sqlstate="42710"):
 
 
 class WrongSyntax(PhantomError, sqlstate="42601"):
-    """Another statement does that."""
+    """The action does not apply to this kind of column."""
 
 
 class InvalidDefinition(PhantomError, sqlstate="42P16"):
-    """A table cannot be like that."""
+    """The table definition is invalid."""
 
 
 class StillDependedOn(PhantomError, sqlstate="2BP01"):

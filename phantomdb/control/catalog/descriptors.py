@@ -15,8 +15,8 @@ from phantomdb.control.catalog.keys import FIRST_SET
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.roles.descriptor import Database, Role
 
-#: The format of a table whose rows are written by themselves alone, of one with indexes or
-#: constraints, and of one whose indexes are over expressions or have conditions.
+#: The formats of a plain table, of one with indexes or constraints, and of one with expression or
+#: partial indexes.
 FORMAT, FORMAT_WITH_RULES, FORMAT_WITH_FORMULAS = 1, 2, 3
 #: The format of a distributed or reference table.
 FORMAT_DISTRIBUTED = 4
@@ -26,9 +26,9 @@ FORMAT_WITH_PREFIXES = 5
 FORMAT_WITH_MAPPING = 6
 #: The format of a table with generated columns. Its mapping may be null.
 FORMAT_WITH_GENERATED = 7
-#: So many fields has one that says all.
+#: The minimum number of fields in a descriptor that lists indexes and constraints.
 _FIELDS_WITH_RULES = 16
-#: What a descriptor says it is of.
+#: The kinds of objects in descriptors.
 TABLE = 0
 SEQUENCE = 2
 NAMESPACE = 3
@@ -37,22 +37,22 @@ ENUMERATION = 9
 
 _KINDS = {"table": TABLE, "sequence": SEQUENCE, "view": VIEW}
 
-#: How a column came to its sequence: as a `serial`, or as an identity.
+#: How a column uses its sequence: as a `serial`, or as an identity column.
 SERIAL, BY_DEFAULT, ALWAYS = 0, 1, 2
 
-#: Texts and names inside a condition, and what stands for a column there.
+#: Match quoted strings and names in a stored expression, and its column references.
 _QUOTED, _COLUMN = re.compile("'[^']*'" + '|"[^"]*"'), re.compile(r"\$(\d+)")
 
-#: What the flags of a foreign key say of when it is checked, and that older rows may be against it.
+#: Masks for a foreign key's flags: the deferral mode, and NOT VALID.
 DEFERRAL, UNPROVEN = 3, 8
 
-#: What a foreign key does to rows whose parent goes.
+#: The referential actions of a foreign key.
 NO_ACTION, RESTRICT, CASCADE, SET_NULL, SET_DEFAULT = range(5)
 
 
 @dataclass(frozen=True, slots=True)
 class Formula:
-    """Something over the columns of a table, as `Check` has its condition."""
+    """A stored expression over a table's columns, in the same two forms as in `Check`."""
 
     text: str
     shown: str
@@ -60,9 +60,9 @@ class Formula:
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column: name, type OID, type modifier, whether NULL is refused, collation, default.
+    """A column: name, type OID, type modifier, NOT NULL, collation, default.
 
-    The default is an expression, or the OID of the sequence that goes with the column and how.
+    The default is an expression, or the OID of the column's own sequence with the kind of use.
     """
 
     name: str
@@ -71,7 +71,7 @@ class Column:
     not_null: bool
     collation: str = "default"
     default: str | tuple[int, int] | None = None
-    #: What older rows have in it, in PostgreSQL's binary.
+    #: The value in rows that predate the column, in PostgreSQL's binary format.
     missing: bytes | None = None
     is_dropped: bool = False
     #: The expression of a stored generated column.
@@ -79,7 +79,7 @@ class Column:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Column":
-        """Read one; fields that a newer node appended are passed over."""
+        """Decode the stored form, ignoring fields that a newer release has appended."""
         name, type_oid, typmod, not_null, *more = fields[:8]
         unsaid: list[Any] = ["default", None, None, False]
         collation, default, missing, is_dropped = [*more, *unsaid[len(more) :]]
@@ -89,7 +89,7 @@ class Column:
         return cls(name, type_oid, typmod, not_null, *own, generated)
 
     def fields(self) -> list[Any]:
-        """Return what is written of it: what says nothing is left out at the end."""
+        """Return the stored form, without trailing fields that have their default value."""
         own: list[Any] = [self.collation, self.default, self.missing, self.is_dropped]
         own.append(self.generated and [self.generated.text, self.generated.shown])
         for nothing in (None, False, None, None, "default"):
@@ -101,7 +101,7 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class SequenceOptions:
-    """What a sequence is like; `owner` is the table and the column that it goes with."""
+    """A sequence's options. `owner` is the table and column that own it."""
 
     type_oid: int
     start: int
@@ -111,31 +111,31 @@ class SequenceOptions:
     cycles: bool
     cache: int
     owner: tuple[int, int] | None = None
-    #: What it begins with instead of `start`, since RESTART WITH.
+    #: The value of RESTART WITH, which overrides `start`.
     restart: int | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "SequenceOptions":
-        """Read them."""
+        """Decode the stored form."""
         type_oid, start, increment, minimum, maximum, cycles, cache, owner, *restart = fields[:9]
         goes_with = None if owner is None else tuple(owner)
         options = (type_oid, start, increment, minimum, maximum, cycles, cache, goes_with)
         return cls(*options, *restart)
 
     def fields(self) -> list[Any]:
-        """Return what is written of them."""
+        """Return the stored form."""
         fields = [getattr(self, name) for name in self.__slots__]
         return fields if self.restart is not None else fields[:-1]
 
 
 def columns_in(text: str) -> frozenset[int]:
-    """Return the numbers of the columns in an expression; what is in quotes names none."""
+    """Return the numbers of the columns that an expression references, ignoring quoted text."""
     return frozenset(map(int, _COLUMN.findall(_QUOTED.sub("", text))))
 
 
 @dataclass(frozen=True, slots=True)
 class KeyExpression:
-    """What stands in an index in place of a column."""
+    """An index key that is an expression instead of a column."""
 
     name: str
     type_oid: int
@@ -145,21 +145,21 @@ class KeyExpression:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "KeyExpression":
-        """Read one."""
+        """Decode the stored form."""
         name, type_oid, collation, formula, is_call = fields[:5]
         return cls(name, type_oid, collation, Formula(*formula[:2]), is_call)
 
     def fields(self) -> list[Any]:
-        """Return what is written of it."""
+        """Return the stored form."""
         formula = [self.formula.text, self.formula.shown]
         return [self.name, self.type_oid, self.collation, formula, self.is_call]
 
 
 @dataclass(frozen=True, slots=True)
 class Index:
-    """An index, or what keeps a UNIQUE constraint.
+    """An index, which may back a UNIQUE constraint.
 
-    `keys` are a column's number each, 0 for an expression, and flags: 1 is DESC, 2 is NULLS FIRST.
+    Each key is a column number (0 for an expression) and flags: 1 is DESC, 2 is NULLS FIRST.
     """
 
     oid: int
@@ -170,7 +170,7 @@ class Index:
     is_constraint: bool
     nulls_are_equal: bool = False
     expressions: tuple[KeyExpression, ...] = ()
-    #: Rows of which it is not true have no entries.
+    #: The predicate of a partial index.
     condition: Formula | None = None
     #: The options of `USING hnsw`, which only the core reads.
     hnsw: tuple[int | None, ...] | None = None
@@ -179,7 +179,7 @@ class Index:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Index":
-        """Read one."""
+        """Decode the stored form."""
         oid, storage_id, name, keys, *flags = fields[:7]
         plain = cls(oid, storage_id, name, tuple((key[0], key[1]) for key in keys), *flags)
         expressions, condition = read_formulas(fields[7:9])
@@ -189,23 +189,23 @@ class Index:
 
     @property
     def is_plain(self) -> bool:
-        """Whether it is over columns alone, and has an entry of each row."""
+        """Whether the index has neither expressions nor a predicate."""
         return not self.expressions and self.condition is None
 
     @property
     def formulas(self) -> tuple[Formula, ...]:
-        """What it keeps of expressions: those that it is over, and its condition."""
+        """The key expressions and the predicate."""
         over = tuple(expression.formula for expression in self.expressions)
         return over if self.condition is None else (*over, self.condition)
 
     @property
     def columns(self) -> frozenset[int]:
-        """The numbers of all columns that decide on the entry of a row."""
+        """The numbers of all columns that the keys or the predicate read."""
         own = (column for column, _ in self.keys if column)
         return frozenset(own).union(*(columns_in(formula.text) for formula in self.formulas))
 
     def fields(self) -> list[Any]:
-        """Return what is written of it."""
+        """Return the stored form."""
         flags = [self.is_unique, self.is_constraint, self.nulls_are_equal]
         plain = [self.oid, self.storage_id, self.name, self.keys, *flags]
         if self.is_plain and self.hnsw is None and not self.included:
@@ -217,7 +217,7 @@ class Index:
 
 
 def read_formulas(fields: Sequence[Any]) -> tuple[tuple[KeyExpression, ...], Formula | None]:
-    """Read what an index is over that is no column, if that is said."""
+    """Decode an index's key expressions and predicate, if the descriptor has them."""
     if not fields:
         return (), None
     expressions, condition = fields
@@ -226,31 +226,31 @@ def read_formulas(fields: Sequence[Any]) -> tuple[tuple[KeyExpression, ...], For
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """A CHECK constraint: what is not false of any row, as it stands in a statement.
+    """A CHECK constraint, with its condition as SQL text.
 
-    `$3` in it is the third column, whatever it is called. `shown` is the same with few brackets.
+    `$3` stands for the third column, whatever its name. `shown` omits redundant parentheses.
     """
 
     oid: int
     name: str
     condition: str
     shown: str
-    #: NOT VALID: it may be false of rows that are older than it.
+    #: NOT VALID: rows that predate the constraint may violate it.
     is_unproven: bool = False
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Check":
-        """Read one."""
+        """Decode the stored form."""
         return cls(*fields[:5])
 
     def fields(self) -> list[Any]:
-        """Return what is written of it."""
+        """Return the stored form."""
         more = [True] if self.is_unproven else []
         return [self.oid, self.name, self.condition, self.shown, *more]
 
     @property
     def columns(self) -> frozenset[int]:
-        """The numbers of its columns; what is in quotes names none."""
+        """The numbers of the columns that the condition references."""
         return columns_in(self.condition)
 
 
@@ -265,21 +265,21 @@ class ForeignKey:
     parent_columns: tuple[int, ...]
     on_delete: int = NO_ACTION
     on_update: int = NO_ACTION
-    #: Of its columns those that SET NULL and SET DEFAULT of ON DELETE are about; none are all.
+    #: The columns that ON DELETE SET NULL or SET DEFAULT changes; empty means all.
     set_columns: tuple[int, ...] = ()
-    #: 1: it can be deferred, 2: it is at first, 4: MATCH FULL, 8: NOT VALID.
+    #: 1: DEFERRABLE, 2: INITIALLY DEFERRED, 4: MATCH FULL, 8: NOT VALID.
     flags: int = 0
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "ForeignKey":
-        """Read one."""
+        """Decode the stored form."""
         oid, name, columns, parent, parent_columns, on_delete, on_update, *more = fields[:9]
         key = cls(oid, name, tuple(columns), parent, tuple(parent_columns), on_delete, on_update)
         set_columns, flags = [*more, (), 0][:2] if more else ((), 0)
         return replace(key, set_columns=tuple(set_columns), flags=flags)
 
     def fields(self) -> list[Any]:
-        """Return what is written of it."""
+        """Return the stored form."""
         plain = [self.oid, self.name, self.columns, self.parent, self.parent_columns]
         more = [self.set_columns] if self.set_columns or self.flags else []
         return [
@@ -293,7 +293,7 @@ class ForeignKey:
 
 @dataclass(frozen=True, slots=True)
 class Comment:
-    """What COMMENT ON says of a table or of a part of it, by the catalog that lists that."""
+    """A comment on a table or a part of one. `class_oid` is the catalog that lists the object."""
 
     class_oid: int
     oid: int
@@ -302,15 +302,15 @@ class Comment:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Comment":
-        """Read one."""
+        """Decode the stored form."""
         return cls(*fields[:4])
 
 
 @dataclass(frozen=True, slots=True)
 class ViewTable:
-    """A table as a view sees it: as it stands in the text, and with the columns of then.
+    """A table that a view reads, with its name and columns as of the view's creation.
 
-    `used` are the numbers of those that the query reads.
+    `used` has the numbers of the columns that the query reads.
     """
 
     schema: str
@@ -321,14 +321,14 @@ class ViewTable:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "ViewTable":
-        """Read one."""
+        """Decode the stored form."""
         schema, name, oid, columns, used = fields[:5]
         return cls(schema, name, oid, tuple((it[0], it[1]) for it in columns), tuple(used))
 
 
 @dataclass(frozen=True, slots=True)
 class ViewType:
-    """An enumerated type as a view sees it: with its name and the labels of then."""
+    """An enum type that a view uses, with its name and labels as of the view's creation."""
 
     schema: str
     name: str
@@ -337,14 +337,14 @@ class ViewType:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "ViewType":
-        """Read one."""
+        """Decode the stored form."""
         schema, name, oid, labels = fields[:4]
         return cls(schema, name, oid, tuple((it[0], it[1]) for it in labels))
 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """What makes a relation a view: its query, and the tables and types that this names."""
+    """A view's definition: its query, and the tables and types that the query names."""
 
     text: str
     tables: tuple[ViewTable, ...]
@@ -352,13 +352,13 @@ class View:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "View":
-        """Read one."""
+        """Decode the stored form."""
         text, tables, *types = fields[:3]
         of_types = tuple(map(ViewType.read, types[0])) if types else ()
         return cls(text, tuple(map(ViewTable.read, tables)), of_types)
 
     def fields(self) -> list[Any]:
-        """Return what is written of it."""
+        """Return the stored form."""
         tables = ([it.schema, it.name, it.oid, it.columns, it.used] for it in self.tables)
         types = [[it.schema, it.name, it.oid, it.labels] for it in self.types]
         return [self.text, list(tables), *([types] if types else [])]
@@ -366,7 +366,7 @@ class View:
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """The mark of a reference table, whose rows lie where those of a local table do."""
+    """Marks a reference table, whose rows are stored like those of a local table."""
 
     def fields(self) -> list[Any]:
         """Return its stored form."""
@@ -419,7 +419,7 @@ class Table:
     referenced_by: tuple[int, ...] = ()
     comments: tuple[Comment, ...] = ()
     view: View | None = None
-    #: `None` is the first role's, and nobody else's.
+    #: `None` means that the first role owns it, and nothing was granted.
     access: Access | None = None
     #: `None` is a local table.
     distribution: Reference | Sharding | None = None
@@ -435,23 +435,23 @@ class Table:
 
     @property
     def kind(self) -> str:
-        """What it is, in a word of SQL."""
+        """The SQL word for this kind of relation."""
         if self.view is not None:
             return "view"
         return "table" if self.sequence is None else "sequence"
 
     def find(self, name: str) -> int | None:
-        """Return the place of a column that is there."""
+        """Return the index of the column with this name, ignoring dropped columns."""
         places = (at for at, column in enumerate(self.columns) if not column.is_dropped)
         return next((at for at in places if self.columns[at].name == name), None)
 
     def generated_from(self, at: int) -> list[int]:
-        """Return the places of the generated columns that read the column at a place."""
+        """Return the indexes of the generated columns that read the column at index `at`."""
         formulas = enumerate(column.generated for column in self.columns)
         return [place for place, it in formulas if it and at + 1 in columns_in(it.text)]
 
     def encode(self) -> bytes:
-        """Write it."""
+        """Return the descriptor as CBOR."""
         columns = [column.fields() for column in self.columns]
         sequence = None if self.sequence is None else self.sequence.fields()
         rules: list[Any] = [
@@ -500,7 +500,7 @@ class Table:
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Table":
-        """Read one; fields that a newer node appended are passed over."""
+        """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
         assert values[0] <= FORMAT_WITH_GENERATED, f"a descriptor of format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
@@ -536,14 +536,14 @@ class Table:
 
 @dataclass(frozen=True, slots=True)
 class Namespace:
-    """What is said of a schema; `public` may be there without one, and dropped with one."""
+    """A schema's descriptor. `public` can exist without one, and needs one to be dropped."""
 
     oid: int
     version: int
     name: str
     comment: str | None = None
     is_dropped: bool = False
-    #: `None` is as every database has it.
+    #: `None` means the default owner and privileges.
     access: Access | None = None
 
     @classmethod
@@ -552,14 +552,14 @@ class Namespace:
         return cls(oid, version, name, "standard public schema" if name == "public" else None)
 
     def encode(self) -> bytes:
-        """Write it."""
+        """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, NAMESPACE, "", self.name]
         access = self.access and self.access.write()
         return cbor2.dumps([*head, self.comment, self.is_dropped, access])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Namespace":
-        """Read one; fields that a newer node appended are passed over."""
+        """Decode a descriptor, ignoring fields that a newer release has appended."""
         _, oid, version, _, _, _, _, name, *own = cbor2.loads(encoded)[:11]
         comment, is_dropped, access = own
         return cls(oid, version, name, comment, is_dropped, access and Access.read(access))
@@ -588,33 +588,33 @@ class Enumeration:
 
     @property
     def kept_name(self) -> str:
-        """What it is called in expressions that tables keep."""
+        """The type's name in stored expressions."""
         return f'pg_type."{self.oid}"'
 
     def given_to(self, owner: int) -> "Enumeration":
-        """Return it as another role has it."""
+        """Return a copy with a new owner."""
         return replace(self, access=self.access.given_to(owner))
 
     def encode(self) -> bytes:
-        """Write it."""
+        """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, ENUMERATION, self.schema, self.name]
         labels = [[label.oid, label.position, label.text] for label in self.labels]
         return cbor2.dumps([*head, labels, self.comment, self.access.write()])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Enumeration":
-        """Read one; fields that a newer node appended are passed over."""
+        """Decode a descriptor, ignoring fields that a newer release has appended."""
         _, oid, version, _, _, _, schema, name, labels, comment, access = cbor2.loads(encoded)[:11]
         read = tuple(Label(*label[:3]) for label in labels)
         return cls(oid, version, schema, name, read, comment, Access.read(access))
 
 
-#: Whatever the catalog describes.
+#: Any catalog descriptor.
 Descriptor = Table | Namespace | Role | Enumeration | Database
 
 
 def decode_any(encoded: bytes) -> Table | Namespace | Enumeration:
-    """Read a descriptor of whatever has a name among tables, schemas or types."""
+    """Decode the descriptor of a relation, schema or type."""
     kind = cbor2.loads(encoded)[5]
     if kind == ENUMERATION:
         return Enumeration.decode(encoded)

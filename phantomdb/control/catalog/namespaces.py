@@ -145,7 +145,7 @@ def _gone(
 ) -> dict[int, Descriptor | None]:
     """Return the descriptors that record a schema's removal."""
     if name == PUBLIC:
-        # What was granted goes with it.
+        # Its privileges are dropped with it.
         gone = replace(_after(name, said, numbers), is_dropped=True, comment=None, access=None)
         return {gone.oid: gone}
     assert said is not None, "only what every database has is there unsaid"
@@ -176,7 +176,7 @@ class DropSchema:
         gone = []
         for name, said in zip(self.names, self.there, strict=True):
             if _is_there(name, said):
-                # It may be named twice.
+                # The statement may name a schema twice.
                 dropped |= _gone(name, said, [numbers[self.names.index(name)]])
                 gone.append(name)
             elif self.if_exists:
@@ -199,7 +199,7 @@ class DropSchema:
         outside = [table for table in self.related if table.oid not in oids]
         for table in inside:
             called = f"{table.kind} {table.schema}.{table.name}"
-            # An owned sequence goes with its column, unmentioned.
+            # An owned sequence is dropped with its column, without a notice.
             if table.sequence is None or table.sequence.owner is None:
                 gone.append(called)
                 why.append(f"schema {table.schema}")

@@ -50,7 +50,7 @@ def readers(tables: Iterable[Table | None], gone: Collection[Table]) -> list[tup
     known = {table.oid for table in gone}
     found: list[tuple[Table, Table]] = []
     left = list(gone)
-    for read in left:  # It grows meanwhile.
+    for read in left:  # The list grows during the loop.
         for view in views:
             assert view.view is not None
             if view.oid not in known and any(it.oid == read.oid for it in view.view.tables):

@@ -1,8 +1,7 @@
-"""ALTER TABLE and TRUNCATE: what becomes of a table's descriptor. Rows are not touched.
+"""ALTER TABLE and TRUNCATE as changes to a table's descriptor. Rows are not touched.
 
-A column that is added has one value in all older rows, which the descriptor keeps. One that is
-dropped keeps its place there, so that the others are where they were. A table that is truncated has
-its rows under another number from then on.
+An added column has one value in all older rows, which the descriptor stores. A dropped column keeps
+its position, so that the others do not move. A truncated table gets a new storage ID.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -61,20 +60,20 @@ from phantomdb.control.catalog.indexes import (
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.views import readers, readers_of_column
 
-#: PostgreSQL's bound of a table, dropped columns among them.
+#: PostgreSQL's limit on the columns of a table, including dropped ones.
 COLUMNS_MAX = 1_600
 
 
 class TooManyColumns(PhantomError, sqlstate="54011"):
-    """A table cannot have so many."""
+    """The table would exceed the column limit."""
 
 
-#: What ALTER TABLE does with views and sequences too.
+#: The ALTER TABLE actions that also apply to views and sequences.
 _OF_ANY = frozenset(("comment", "rename", "set_schema", "set_owner"))
 
 
 def _checked(name: str, table: Table | None) -> Table:
-    """Return a table that is one."""
+    """Return `table`. Raises `UndefinedTable` if missing, `WrongObjectType` if not a table."""
     if table is None:
         raise UndefinedTable(f'relation "{name}" does not exist')
     if table.kind != "table" or table.name != name:
@@ -96,10 +95,10 @@ def _checked_for(name: str, table: Table | None, kinds: set[str]) -> Table:
 
 @dataclass(frozen=True, slots=True)
 class Truncate:
-    """TRUNCATE of `names`; `there` has what has each, or `None`. Indexes begin anew with it.
+    """TRUNCATE of tables and their indexes. `there` has the relation of each name, or `None`.
 
-    `related` are tables that foreign keys connect with these. Of `sequences` those begin anew too
-    that go with columns of an emptied table.
+    `related` has the tables that foreign keys connect with these. Those of `sequences` that a
+    column of a truncated table owns are restarted.
     """
 
     names: tuple[str, ...]
@@ -109,11 +108,11 @@ class Truncate:
     related: tuple[Table, ...] = ()
 
     def _emptied(self) -> list[Table]:
-        """Return the tables that are there, and with CASCADE those that refer to them."""
+        """Return the named tables, and with CASCADE the tables that reference them."""
         draft = Draft([*self.related, *self.there])
         tables = {table.oid: table for table in self.there if table is not None}
         found = list(tables.values())
-        for table in found:  # It grows meanwhile.
+        for table in found:  # The list grows during the loop.
             for child, _ in draft.references(table) if self.cascades else ():
                 if child.oid not in tables:
                     tables[child.oid] = child
@@ -121,7 +120,7 @@ class Truncate:
         return found
 
     def _restarted(self, emptied: Sequence[Table]) -> list[Table]:
-        """Return the sequences that begin anew."""
+        """Return the sequences to restart."""
         oids = {table.oid for table in emptied}
         owners = [it.sequence.owner if it.sequence else None for it in self.sequences]
         of = zip(self.sequences, owners, strict=True)
@@ -129,12 +128,12 @@ class Truncate:
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes: one a table, an index and a sequence."""
+        """The OIDs needed: one for the new storage of each table, index and sequence."""
         emptied = self._emptied()
         return sum(1 + len(table.indexes) for table in (*emptied, *self._restarted(emptied)))
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide. Raises `UndefinedTable`, `WrongObjectType`, `NotSupported`."""
+        """Return the descriptors. Raises `UndefinedTable`, `WrongObjectType`, `NotSupported`."""
         for name, there in zip(self.names, self.there, strict=True):
             _checked(name, there)
         emptied = self._emptied()
@@ -166,10 +165,10 @@ class Truncate:
 
 @dataclass(frozen=True, slots=True)
 class AlterTable:
-    """ALTER TABLE of `names[0]`; what is behind it are new names, its own or those of indexes.
+    """ALTER TABLE of `names[0]`. The other names are new ones, for the table or its indexes.
 
-    `actions` are as `rust_core/sql/src/schema/write.rs` writes them: what is done, then its fields;
-    new foreign keys stand beside them. `related` are tables that others connect with this one.
+    `actions` are as `rust_core/sql/src/schema/write.rs` writes them: a kind, then its fields. New
+    foreign keys come separately. `related` has the relations that are connected with this table.
     """
 
     names: tuple[str, ...]
@@ -181,19 +180,19 @@ class AlterTable:
 
     @property
     def numbers_wanted(self) -> int:
-        """How many unused numbers it takes, for what is added."""
+        """The OIDs needed for the objects that the actions add."""
         kinds = [kind for kind, *_ in self.actions]
-        # Rows under other keys have other entries.
+        # Rewritten rows have new keys, so every index needs new storage.
         moved = self.there[0].indexes if "move_rows" in kinds and self.there[0] else ()
         return sum(_NUMBERS.get(kind, 0) for kind in kinds) + len(moved)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Decide. Raises what PostgreSQL does, with its code."""
+        """Return the new descriptors. Raises the errors that PostgreSQL would, with its codes."""
         name, before = self.names[0], self.there[0]
         if before is None and self.if_exists:
             return Decision(remarks=(skipped(f'relation "{name}" does not exist'),))
         if before is not None and not self.actions:
-            return Decision()  # What is said of a sequence too, as its owner.
+            return Decision()  # Nothing changes, whatever the kind of relation.
         kinds = {kind for kind, *_ in self.actions}
         before = _checked_for(name, before, kinds)
         if before.name != name and kinds == {"rename"}:
@@ -209,7 +208,7 @@ class AlterTable:
                 grouping = [it for it in self.related if it.oid in fields[0]]
                 continue
             table, remark = draft.get(before.oid) or before, None
-            # What is said at the end is about other tables.
+            # The last field of these actions concerns other tables, so it is handled here.
             cascades = kind in ("drop_column", "drop_constraint") and fields.pop()
             keeps_rows = kind == "set_type" and fields.pop()
             match kind:
@@ -245,7 +244,7 @@ class AlterTable:
 
 
 def _with_new_entries(table: Table, old: Sequence[Index], unused: Iterator[int]) -> Table:
-    """Give indexes that were there before new places: their entries name the rows by other keys."""
+    """Give the existing indexes new storage, since their entries hold the old row keys."""
     oids = {index.oid for index in old}
     indexes = (
         replace(index, storage_id=next(unused)) if index.oid in oids else index
@@ -255,14 +254,14 @@ def _with_new_entries(table: Table, old: Sequence[Index], unused: Iterator[int])
 
 
 def _views_of(related: Sequence[Table], table: Table, at: int) -> list[tuple[Table, str]]:
-    """Return the views that read a column, and those that read them, each with what it reads."""
+    """Return the views that depend on a column, transitively, each with its dependency."""
     first = readers_of_column(related, table, at + 1)
     views = [(view, f"column {table.columns[at].name} of table {table.name}") for view in first]
     return views + [(view, f"view {read.name}") for view, read in readers(related, first)]
 
 
 def _check_unread(related: Sequence[Table], table: Table, name: str) -> None:
-    """Refuse another type of a column that a view reads."""
+    """Refuse to change the type of a column that a view reads."""
     for view in readers_of_column(related, table, place(table, name) + 1):
         raise NotSupported(
             "cannot alter type of a column used by a view or rule",
@@ -348,7 +347,7 @@ def _set_prefix(table: Table, option: str, prefix: str | None) -> Altered:
 
 
 def _check_goes_alone(table: Table, linked: str | None, message: str) -> None:
-    """Refuse what a sequence shares with the table that it goes with."""
+    """Refuse to change the schema or owner of a sequence that is linked to a table."""
     if linked is not None:
         detail = f'Sequence "{table.name}" is linked to table "{linked}".'
         raise NotSupported(message, detail=detail)
@@ -403,9 +402,9 @@ def _drop_column(
 
 
 def without_column(table: Table, at: int) -> Table:
-    """Return a table without the column of a place, and the columns generated from it.
+    """Return `table` without the column at index `at`, and the columns generated from it.
 
-    Raises `NotSupported` for a column of its key.
+    Raises `NotSupported` for a column of the primary key.
     """
     for generated in table.generated_from(at):
         table = without_column(table, generated)
@@ -417,7 +416,7 @@ def without_column(table: Table, at: int) -> Table:
     dropped = replace(
         column, name=gone, not_null=False, default=None, is_dropped=True, generated=None
     )
-    # What is over it, or says something of it together with others, goes with it.
+    # Indexes, constraints and comments that involve the column are dropped with it.
     indexes = (index for index in table.indexes if at + 1 not in (*index.columns, *index.included))
     checks = (check for check in table.checks if at + 1 not in check.columns)
     comments = (it for it in table.comments if (it.oid, it.column) != (table.oid, at + 1))
@@ -440,7 +439,7 @@ def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: st
 
 
 def _check_alone(draft: Draft, table: Table, name: str) -> None:
-    """Refuse another type of a column that a foreign key connects with another."""
+    """Refuse to change the type of a column on either side of a foreign key."""
     number = place(table, name) + 1
     keys = [key for key in table.foreign_keys if number in key.columns]
     keys += [key for _, key in draft.references(table) if number in key.parent_columns]
@@ -452,7 +451,7 @@ def _check_alone(draft: Draft, table: Table, name: str) -> None:
 
 
 def _move_rows(table: Table, old: str, number: int, storage_id: int) -> Altered:
-    """Give the rows of a table another one until they are written anew."""
+    """Give the table new storage, and keep its old rows in a hidden table for the rewrite."""
     rows = distribution.old_rows(table, old, number)
     columns = tuple(replace(column, missing=None) for column in table.columns)
     return replace(table, storage_id=storage_id, columns=columns), None, {number: rows}
@@ -516,7 +515,7 @@ def _comment(table: Table, fields: list[Any]) -> Altered:
     return replace(table, comments=(*others, *([comment] if comment.text else []))), None
 
 
-#: How many unused numbers actions take.
+#: The number of OIDs that each action needs.
 _NUMBERS = {
     "move_rows": 2,
     "add_check": 1,

@@ -1,4 +1,4 @@
-"""ALTER TABLE of the rules for a column: defaults, identity, NOT NULL, the primary key."""
+"""ALTER TABLE actions on column defaults, identity, NOT NULL and the primary key."""
 
 from dataclasses import replace
 from typing import Any
@@ -15,9 +15,9 @@ from phantomdb.control.catalog.decisions import (
 from phantomdb.control.catalog.descriptors import SERIAL, Column, SequenceOptions, Table
 from phantomdb.control.catalog.distribution import tables as distribution
 
-#: What becomes of other tables and of sequences, by their numbers.
+#: New descriptors of other tables and sequences, by OID; `None` drops one.
 Others = dict[int, Table | None]
-#: A table after an action, what is told of it, and what else comes or goes.
+#: The result of an action: the table, an optional notice, and any other changed relations.
 Altered = tuple[Table, Remark | None] | tuple[Table, Remark | None, Others]
 #: The first columns of a search index's table: name, type OID and NOT NULL.
 _DOCUMENT = [
@@ -37,7 +37,7 @@ def place(table: Table, name: str) -> int:
 
 
 def with_column(table: Table, at: int, column: Column) -> Table:
-    """Return a table with another column at an index."""
+    """Return `table` with the column at index `at` replaced."""
     return replace(table, columns=(*table.columns[:at], column, *table.columns[at + 1 :]))
 
 

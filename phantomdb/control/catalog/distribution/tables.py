@@ -148,7 +148,7 @@ def check_drop(table: Table, attnum: int) -> None:
 
 
 def check_new_type(table: Table, attnum: int, type_oid: int) -> None:
-    """Raise `NotSupported` for a type that would end the colocation of a table's rows."""
+    """Raise `NotSupported` if the new type would change the distribution column's hashes."""
     column = table.columns[attnum - 1]
     types = {column.type_oid, type_oid}
     hashes_alike = len(types) == 1 or any(types <= family for family in _HASH_FAMILIES)

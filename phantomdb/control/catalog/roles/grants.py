@@ -74,7 +74,7 @@ class GrantRights:
                 kind = self._kind(name, found)
             else:
                 kind = "schema"
-                # It may be named twice.
+                # The statement may name a schema twice.
                 found = found or Namespace.first(numbers[self.names.index(name)], 0, name)
             assert found is not None, "what is missing has been refused"
             now = self._changed(name, kind, access, remarks)
@@ -83,7 +83,7 @@ class GrantRights:
         return Decision(objects, tuple(remarks))
 
     def _kind(self, name: str, found: Table | Namespace | None) -> str:
-        """Return what an object is. Raises `UndefinedTable`, `WrongObjectType`, `WrongGrant`."""
+        """Return the relation's kind. Raises `UndefinedTable`, `WrongObjectType`, `WrongGrant`."""
         if not isinstance(found, Table):
             raise UndefinedTable(f'relation "{name}" does not exist')
         if found.sequence is not None:
