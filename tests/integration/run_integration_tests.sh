@@ -15,7 +15,7 @@
 #   help
 #
 # It starts nodes of the installed wheel, unless PHANTOMDB_TEST_HOST names a running cluster.
-# Results go to test-results/. The exit status is pytest's. README.md beside this script has more.
+# Results go to test-results/. The exit status is pytest's. tests/acceptance/README.md has more.
 set -euo pipefail
 usage=$(sed -n '2,/^[^#]/s/^# \?//p' "$0")
 cd "$(dirname "$0")/../.."
@@ -34,7 +34,7 @@ coverage | report)
 esac
 suite=$1 && shift
 
-here=tests/integration
+here=tests/acceptance
 cluster=$here/test_distributed_cluster.py sharding=$here/test_citus_sharding.py
 ha=$here/test_ha_failover.py cache=$here/test_cache_coherence.py
 measurements=$here/test_distributed_performance.py

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-SUITE = tomllib.loads((Path(__file__).parents[1] / "integration" / "acceptance.toml").read_text())
+SUITE = tomllib.loads((Path(__file__).parents[1] / "acceptance" / "acceptance.toml").read_text())
 _LEFT_OUT = pytest.StashKey[Counter[str]]()
 
 

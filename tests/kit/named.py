@@ -1,7 +1,7 @@
 """A running cluster of the user's own, which the environment names for the acceptance suite.
 
 The suite never signals its nodes. It keeps to objects of its own: databases and search indexes
-that begin with `Target.prefix`, and Redis database 15. `tests/integration/README.md` has the
+that begin with `Target.prefix`, and Redis database 15. `tests/acceptance/README.md` has the
 variables.
 """
 

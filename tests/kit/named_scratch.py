@@ -33,7 +33,7 @@ def check_named(target: Target) -> None:
             if (answer := send(node.search, "GET", "/_cluster/health"))[0] != 200:
                 raise ValueError(f"it answers {answer}")  # noqa: TRY301
     except (PhantomError, psycopg.Error, redis.RedisError, OSError, ValueError) as error:
-        hint = "tests/integration/README.md lists the variables."
+        hint = "tests/acceptance/README.md lists the variables."
         raise pytest.UsageError(f"cannot use {what}: {error}\n{hint}") from None
 
 

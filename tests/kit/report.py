@@ -141,7 +141,7 @@ class Reporter:
 
     def _summary(self, status: int, strays: int) -> list[str]:
         outcomes = Counter(it.outcome for it in self._scenarios.values())
-        suite = runpy.run_path(str(Path(__file__).parents[1] / "integration" / "__init__.py"))
+        suite = runpy.run_path(str(Path(__file__).parents[1] / "acceptance" / "__init__.py"))
         where = "nodes that the suite started"
         if self._target:
             where = f"the one at {self._target.admin}, of size {len(self._target.cluster.nodes)}"

@@ -123,7 +123,7 @@ def direct_crates() -> dict[str, set[str]]:
 
 def imports(folder: str) -> dict[str, set[str]]:
     """Return the modules of others that a folder of Python imports, and the files that do."""
-    own = {"phantomdb", "kit", "upgrade"}
+    own = {"phantomdb", "acceptance", "kit", "upgrade"}
     found: dict[str, set[str]] = {}
     for path in sorted((ROOT / folder).rglob("*.py")):
         for node in ast.walk(ast.parse(path.read_text())):

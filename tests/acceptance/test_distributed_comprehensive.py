@@ -27,7 +27,6 @@ from kit.plans import (
     placements,
     planned_and_spanning,
 )
-from kit.purchases import run_purchase
 from kit.rebalancing import run, wait_moved, wait_moving, wait_no_strays
 from kit.scaling import crowd, decisions, local_scaler, set_policy, wait_plan, wait_rest
 from kit.spread import distribute, wait_spread
@@ -35,6 +34,7 @@ from kit.steady import settled
 from kit.steady import settled as steady
 from kit.waiting import result
 
+from acceptance.purchases import run_purchase
 from phantomdb.control.cluster.availability.roster import AWAY
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]

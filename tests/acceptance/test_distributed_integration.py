@@ -26,7 +26,6 @@ from kit.plans import (
     is_same_answer,
     strategies,
 )
-from kit.purchases import run_purchase
 from kit.rebalancing import (
     copies,
     local_groups,
@@ -40,6 +39,7 @@ from kit.scaling import crowd, decisions, local_scaler, wait_rest
 from kit.spread import shard_of
 from kit.steady import settled
 
+from acceptance.purchases import run_purchase
 from phantomdb.client.admin import Admin
 from phantomdb.tools.processes import COMMAND, NodeProcess
 
