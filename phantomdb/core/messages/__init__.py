@@ -274,7 +274,7 @@ class DiskReport(Message):
     sql_limit: int = 0
 
 
-#: The feature of releases that read the messages below (`FEATURES` in `rust_core/node/src/lib.rs`).
+#: The feature of releases that read the messages below (`rust_core/replication/src/features.rs`).
 AVAILABILITY = 4_096
 #: The feature of releases whose nodes join and leave, and whose groups change their members.
 MEMBERS = 32_768

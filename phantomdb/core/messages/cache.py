@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from phantomdb.core.messages import Message, message
 
-#: The feature of releases that read these messages (`FEATURES` in `rust_core/node/src/lib.rs`).
+#: The feature of releases that read these messages (`rust_core/replication/src/features.rs`).
 CACHE = 131_072
 
 

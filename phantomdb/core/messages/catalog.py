@@ -2,7 +2,7 @@
 
 from phantomdb.core.messages import Message, message
 
-#: The feature of releases that read these messages (`FEATURES` in `rust_core/node/src/lib.rs`).
+#: The feature of releases that read these messages (`rust_core/replication/src/features.rs`).
 CATALOG_BARRIERS = 16_777_216
 
 

@@ -2,7 +2,7 @@
 
 from phantomdb.core.messages import Message, message
 
-#: The feature of releases that read this message (`FEATURES` in `rust_core/node/src/lib.rs`).
+#: The feature of releases that read this message (`rust_core/replication/src/features.rs`).
 SEARCH = 262_144
 
 

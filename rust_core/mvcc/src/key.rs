@@ -11,6 +11,8 @@
 
 use std::fmt;
 
+use phantom_base::GroupId;
+
 /// The system's own colocation set, in group 1.
 pub const SYSTEM_SET: u32 = 0;
 /// The first colocation set of users' tables; its first group is group 2.
@@ -100,6 +102,18 @@ impl RelationId {
         let id = u64::from_be_bytes(*relation);
         Some((Self { set: (id >> 32) as u32, number: (id & 0xFFFF_FFFF) as u32 }, columns))
     }
+}
+
+/// The group that holds a set.
+#[inline]
+pub fn group_of_set(set: u32) -> GroupId {
+    GroupId(u64::from(set) + 1)
+}
+
+/// The set that a group holds.
+#[inline]
+pub fn set_of_group(group: GroupId) -> u32 {
+    group.0.saturating_sub(1) as u32
 }
 
 /// Encodes a row as a stored value.

@@ -3,17 +3,14 @@
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Nanos, NodeId, sqlstate};
 use phantom_raft::{Event, FreeSpace, Members, Network};
+use phantom_replication::{
+    ClockNews, DiskReport, Formation, FormedMember, Peers, Replication, RestoredRow, Status,
+};
+use phantom_txn::cbor::{Read, WRITES, Written};
+use phantom_txn::leader::work::{Expected, RowPut, RowSpan};
 use phantom_types::{Datum, codec};
 
-use crate::leader::work::{Expected, RowPut, RowSpan};
-use crate::replication::{
-    ClockNews, DiskReport, Formation, FormedMember, Peers, Replication, Status,
-};
-
-pub(crate) const WRITES: &str = "a Vec takes every write";
-
-type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
-type Read<T> = Result<T, minicbor::decode::Error>;
+pub use phantom_txn::answers::{encode_bytes, encode_failed, encode_ok, encode_told};
 
 /// The settings with which a node is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -169,7 +166,9 @@ pub fn encode_status(groups: &[Status]) -> Vec<u8> {
 fn write_members(members: &Members, out: &mut Encoder<&mut Vec<u8>>) -> Written {
     out.array(4)?.u64(members.index.0)?.u32(members.additions)?;
     for list in [&members.voters, &members.learners] {
-        crate::cbor::write_list(list, out, |member, out| out.u32(member.replica.0).map(drop))?;
+        phantom_txn::cbor::write_list(list, out, |member, out| {
+            out.u32(member.replica.0).map(drop)
+        })?;
     }
     Ok(())
 }
@@ -321,6 +320,12 @@ pub fn decode_puts(bytes: &[u8]) -> Result<Vec<RowPut>, Error> {
     read().map_err(|error| invalid("writes", &error))
 }
 
+/// Reads the writes of `decode_puts` for a restore, which has no use for their preconditions.
+pub fn decode_restored_rows(bytes: &[u8]) -> Result<Vec<RestoredRow>, Error> {
+    let row = |RowPut { relation, key, value, .. }| RestoredRow { relation, key, value };
+    Ok(decode_puts(bytes)?.into_iter().map(row).collect())
+}
+
 fn is_null(input: &mut Decoder<'_>) -> Read<bool> {
     if input.datatype()? == minicbor::data::Type::Null {
         input.null()?;
@@ -349,25 +354,6 @@ fn read_key(input: &mut Decoder<'_>) -> Read<Vec<u8>> {
     Ok(key)
 }
 
-/// Writes [true, value] for a success.
-pub fn encode_ok(write: impl FnOnce(&mut Encoder<&mut Vec<u8>>) -> Written) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut out = Encoder::new(&mut bytes);
-    out.array(2).and_then(|out| out.bool(true)).expect(WRITES);
-    write(&mut out).expect(WRITES);
-    bytes
-}
-
-/// Writes [true, it].
-pub fn encode_told(it: bool) -> Vec<u8> {
-    encode_ok(|out| out.bool(it).map(|_| ()))
-}
-
-/// Writes [true, bytes].
-pub fn encode_bytes(bytes: &[u8]) -> Vec<u8> {
-    encode_ok(|out| out.bytes(bytes).map(|_| ()))
-}
-
 /// Writes [2, [SQLSTATE, message, hint]]: the answer to a session's event that has no handler.
 pub fn encode_unanswered(error: &Error) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -375,18 +361,6 @@ pub fn encode_unanswered(error: &Error) -> Vec<u8> {
     let mut write = || -> Written {
         out.array(2)?.u8(2)?.array(3)?.str(error.sqlstate.as_str())?;
         out.str(&error.message)?.str("").map(|_| ())
-    };
-    write().expect(WRITES);
-    bytes
-}
-
-/// Writes [false, [SQLSTATE, message]].
-pub fn encode_failed(error: &Error) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut out = Encoder::new(&mut bytes);
-    let mut write = || -> Written {
-        out.array(2)?.bool(false)?.array(2)?.str(error.sqlstate.as_str())?;
-        out.str(&error.message).map(|_| ())
     };
     write().expect(WRITES);
     bytes

@@ -3,6 +3,8 @@
 //! Calls that may block (open, form, stop) release the GIL; all others return at once and keep it.
 //! A node's threads never attach to the interpreter.
 
+mod errors;
+mod events;
 mod node;
 mod payload;
 mod reactor;
@@ -17,12 +19,7 @@ use phantom_sql::settings::{POSTGRES_VERSION, Settings};
 use phantom_wire::scram::Verifier;
 use pyo3::prelude::*;
 
-pyo3::create_exception!(
-    phantomdb,
-    CoreError,
-    pyo3::exceptions::PyException,
-    "An answer of the core: (SQLSTATE, message)."
-);
+use errors::{CoreError, raise};
 
 /// Mutants reintroduce known bugs for tests, so a wheel must never contain them.
 #[cfg(all(feature = "mutants", not(debug_assertions)))]
@@ -34,7 +31,7 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     phantom_node::set_random_key(entropy.extract()?);
     phantom_base::panics::enable();
     module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
-    module.add("FEATURES", phantom_node::FEATURES)?;
+    module.add("FEATURES", phantom_replication::features::FEATURES)?;
     module.add("CoreError", module.py().get_type::<CoreError>())?;
     module.add("POSTGRES_VERSION", POSTGRES_VERSION)?;
     module.add_function(wrap_pyfunction!(is_password, module)?)?;
@@ -72,9 +69,4 @@ fn check_setting(name: &str, value: &str) -> PyResult<String> {
 #[pyfunction]
 fn shard_of_text(text: &str, count: u16) -> u32 {
     Sharding::new(1, 0, u32::from(count)).set_of_text(text)
-}
-
-/// Converts an error of the core to a Python exception: (SQLSTATE, message).
-fn raise(error: &phantom_base::Error) -> PyErr {
-    CoreError::new_err((error.sqlstate.as_str().to_owned(), error.message.clone()))
 }

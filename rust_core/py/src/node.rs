@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Clock, Error, SecureRandom, sqlstate};
+use phantom_node::control;
 use phantom_node::core;
-use phantom_node::runtime::Runtime;
-use phantom_node::runtime::real::{RealClock, RealSpawner, share_arenas};
-use phantom_node::{claim, control, replication};
+use phantom_replication::{claim, form_with_peers};
+use phantom_runtime::Runtime;
+use phantom_runtime::real::{RealClock, RealSpawner, share_arenas};
 use phantom_vfs::{RealFs, Vfs};
 use pyo3::prelude::*;
 
-use crate::{CoreError, raise};
+use crate::errors::{CoreError, raise, replication_error};
 
 /// An open node, which is held here until a reactor takes it.
 #[pyclass(frozen, module = "phantomdb._core")]
@@ -37,10 +38,6 @@ fn io(what: &str, error: &std::io::Error) -> PyErr {
         _ => sqlstate::IO_ERROR,
     };
     raise(&Error::new(code, format!("{what}: {error}")))
-}
-
-pub(crate) fn replication_error(error: &replication::Error) -> PyErr {
-    raise(&Error::new(error.sqlstate(), error.to_string()))
 }
 
 impl NodeCore {
@@ -80,7 +77,7 @@ impl NodeCore {
         let formation = control::decode_formation(formation).map_err(|error| raise(&error))?;
         let fs = file_layer(directory);
         let dir = Path::new(directory);
-        py.detach(|| replication::form_with_peers(&fs, dir, &formation, charter, peers.as_ref()))
+        py.detach(|| form_with_peers(&fs, dir, &formation, charter, peers.as_ref()))
             .map_err(|error| replication_error(&error))
     }
 

@@ -8,20 +8,20 @@ use std::time::Duration;
 
 use phantom_base::{Error, GroupId, Nanos, NodeId, SeededRandom, sqlstate};
 use phantom_node::health::Profile;
-use phantom_node::runtime::real::{RealClock, RealSpawner, end_at_once};
 use phantom_reactor::connections::{Kind, Limits};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::thread::{self, Listening, World};
-use phantom_reactor::traffic::{Command, Event, LinkName, Peer};
-use phantom_wire::http::{Request, Response};
-use phantom_wire::pg::Admission;
+use phantom_reactor::traffic::{Command, LinkName, Peer};
+use phantom_runtime::real::{RealClock, RealSpawner, end_at_once};
+use phantom_wire::http::Response;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyTuple};
 
+use crate::errors::{CoreError, raise};
+use crate::events::tuple_of;
 use crate::node::NodeCore;
 use crate::payload::Payload;
 use crate::security::Security;
-use crate::{CoreError, raise};
 
 /// The exit codes for a failed disk and for corrupted data.
 const DISK_FAILED: i32 = 7;
@@ -45,67 +45,6 @@ fn nanos(seconds: f64) -> Nanos {
 pub(crate) fn own(fd: RawFd) -> OwnedFd {
     // SAFETY: the caller has detached it from its socket, so nobody else closes it.
     unsafe { OwnedFd::from_raw_fd(fd) }
-}
-
-/// How a connection authenticates, and the role or the reason for a refusal.
-pub(crate) fn trust_of(admission: Admission) -> (&'static str, String) {
-    match admission {
-        Admission::Anyone => ("anyone", String::new()),
-        Admission::Role(role) => ("certified", role),
-        Admission::Password(_) => ("encrypted", String::new()),
-        Admission::Nobody(why) => ("nobody", why.message.clone()),
-    }
-}
-
-fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
-    let bytes = |bytes: &[u8]| PyBytes::new(py, bytes);
-    let of_http = if matches!(event, Event::Search { .. }) { "search" } else { "http" };
-    match event {
-        Event::Core(it) => ("core", bytes(&it)).into_pyobject(py),
-        Event::ElectionDue(groups) => {
-            let groups: Vec<u64> = groups.into_iter().map(|group| group.0).collect();
-            ("election_due", groups).into_pyobject(py)
-        }
-        Event::Control(peer, message) => ("control", peer.0, bytes(&message)).into_pyobject(py),
-        Event::Resp(event) => crate::resp::tuple_of(py, event),
-        Event::Ended(token, outcome) | Event::Results(token, outcome) => {
-            ("ended", token, bytes(&outcome)).into_pyobject(py)
-        }
-        Event::Page(token, outcome, page) => {
-            ("ended", token, bytes(&outcome), Payload::new(page)).into_pyobject(py)
-        }
-        Event::Session(session, number, kind, body) => {
-            ("session", session, number, kind, bytes(&body)).into_pyobject(py)
-        }
-        Event::First { conn, from, certified, message } => {
-            ("first", conn.number(), from, certified, bytes(&message)).into_pyobject(py)
-        }
-        Event::Answer { token, conn, certified, message } => {
-            ("answer", token, conn.number(), certified, bytes(&message)).into_pyobject(py)
-        }
-        Event::DialFailed { token, why, is_refused } => {
-            ("dial_failed", token, why, is_refused).into_pyobject(py)
-        }
-        Event::Distrusted { with, dialled, why } => {
-            ("distrusted", with, dialled, why).into_pyobject(py)
-        }
-        Event::Http { conn, from, admission, request }
-        | Event::Search { conn, from, admission, request } => {
-            let (trust, said) = trust_of(admission);
-            let Request { method, path, query, headers, body } = request;
-            (of_http, conn.number(), from, trust, said, method, path, query, headers, bytes(&body))
-                .into_pyobject(py)
-        }
-        Event::LinkUp(peer, link) => ("link_up", peer.0, bytes(&link)).into_pyobject(py),
-        Event::LinkDown(peer, link, why) => {
-            ("link_down", peer.0, bytes(&link), why).into_pyobject(py)
-        }
-        Event::ListenerFull(listener) => ("door_full", listener.0).into_pyobject(py),
-        Event::AcceptFailed(listener, why) => ("accept_failed", listener.0, why).into_pyobject(py),
-        Event::ClientsGone => ("clients_gone",).into_pyobject(py),
-        Event::SlowTurn(ms, took) => ("slow_turn", ms, took).into_pyobject(py),
-        Event::Panic(it) => ("panic", it.boundary, it.location, it.message).into_pyobject(py),
-    }
 }
 
 #[pymethods]

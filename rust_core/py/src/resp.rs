@@ -1,19 +1,18 @@
-//! `Resp`: the Python handle of the Redis listener, and the conversion of its events.
+//! `Resp`: the Python handle of the Redis listener.
 
 use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Clock, Random, SeededRandom};
-use phantom_reactor::connections::{RespCommand, RespEvent};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::thread;
-use phantom_reactor::traffic::Command;
-use phantom_wire::resp::{Binding, Mode, Usage};
+use phantom_reactor::traffic::{Command, RespCommand};
+use phantom_wire::resp::{Mode, Usage};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
-use pyo3::types::{PyBytes, PyTuple};
+use pyo3::types::PyBytes;
 
-use crate::reactor::{Reactor, trust_of};
+use crate::reactor::Reactor;
 
 /// The commands and counters of a reactor's Redis listener.
 #[pyclass(frozen, module = "phantomdb._core")]
@@ -22,31 +21,6 @@ pub struct Resp {
     usage: Arc<Usage>,
     clock: Arc<dyn Clock>,
     random: Mutex<SeededRandom>,
-}
-
-pub fn tuple_of(py: Python<'_>, event: RespEvent) -> PyResult<Bound<'_, PyTuple>> {
-    match event {
-        RespEvent::Opened(conn, from, admission) => {
-            let (trust, said) = trust_of(admission);
-            ("resp_opened", conn.number(), from, trust, said).into_pyobject(py)
-        }
-        RespEvent::Commands(conn, commands) => {
-            ("resp_commands", conn.number(), commands).into_pyobject(py)
-        }
-        RespEvent::Ended(conn) => ("resp_ended", conn.number()).into_pyobject(py),
-        RespEvent::Closed(conn) => ("resp_closed", conn.number()).into_pyobject(py),
-        RespEvent::Bindings(number, bindings) => {
-            let bindings: Vec<_> = bindings.into_iter().map(binding_fields).collect();
-            ("resp_bindings", number, bindings).into_pyobject(py)
-        }
-    }
-}
-
-type BindingFields =
-    (u32, String, String, Option<String>, Option<String>, String, Vec<(String, String)>);
-
-pub fn binding_fields(it: Binding) -> BindingFields {
-    (it.table, it.schema, it.name, it.key_prefix, it.follow_prefix, it.key_column, it.columns)
 }
 
 pub fn mode_of((role, database, protocol, has_shortcut): (Option<String>, u8, u8, bool)) -> Mode {

@@ -4,16 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::Timestamp;
-use phantom_node::{control, replication};
+use phantom_node::control;
 use phantom_vfs::RealFs;
 use pyo3::prelude::*;
 
-use crate::node::replication_error;
-use crate::{CoreError, raise};
+use crate::errors::{CoreError, raise, replication_error};
 
 /// A directory that is being restored; `None` once it is finished or closed.
 #[pyclass(module = "phantomdb._core")]
-pub struct Restorer(Option<replication::Restorer>);
+pub struct Restorer(Option<phantom_replication::Restorer>);
 
 fn closed() -> PyErr {
     CoreError::new_err(("55000", "the restore has ended"))
@@ -24,7 +23,7 @@ impl Restorer {
     #[staticmethod]
     fn create(directory: &str, name: [u8; 16], kept: Vec<u32>) -> PyResult<Self> {
         let fs = Arc::new(RealFs::new(directory));
-        let restorer = replication::Restorer::create(fs, Path::new(directory), name, kept);
+        let restorer = phantom_replication::Restorer::create(fs, Path::new(directory), name, kept);
         restorer.map(|it| Self(Some(it))).map_err(|error| replication_error(&error))
     }
 
@@ -39,7 +38,7 @@ impl Restorer {
     }
 
     fn finish(&mut self, groups: u64, writes: &[u8], at: u64, now: u64) -> PyResult<()> {
-        let puts = control::decode_puts(writes).map_err(|error| raise(&error))?;
+        let puts = control::decode_restored_rows(writes).map_err(|error| raise(&error))?;
         let restorer = self.0.take().ok_or_else(closed)?;
         let finished = restorer.finish(groups, &puts, Timestamp(at), Timestamp(now));
         finished.map_err(|error| replication_error(&error))

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use phantom_node::runtime::real::RealClock;
 use phantom_reactor::connections;
 use phantom_reactor::filter::{Certificates, Pem};
+use phantom_runtime::real::RealClock;
 use pyo3::prelude::*;
 
-use crate::raise;
+use crate::errors::raise;
 
 /// The encryption and authentication policy for connections.
 #[pyclass(frozen, module = "phantomdb._core")]

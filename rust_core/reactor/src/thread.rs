@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use phantom_base::sync::{Condvar, Mutex};
 use phantom_base::{Clock, Error, Nanos, Random, Spawner, panics, sqlstate};
-use phantom_node::commit;
 use phantom_node::control;
 use phantom_node::core::NodeCore;
-use phantom_node::runtime::{Runtime, Waker};
+use phantom_runtime::{Runtime, Waker};
+use phantom_txn::commit;
 use phantom_wire::resp::Usage;
 
 use crate::connections::{Connections, Endings, Kind, Laps, Limits, Security};

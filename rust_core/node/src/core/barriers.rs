@@ -8,10 +8,10 @@ use std::collections::VecDeque;
 
 use phantom_base::{Error, GroupId, Map, Nanos, sqlstate};
 use phantom_raft::{BarrierAnswer, BarrierOutcome};
+use phantom_replication::{Refused, Replication};
+use phantom_txn::gateway::LEADER_WAIT_NS;
+use phantom_txn::leader::RequestId;
 
-use crate::gateway::LEADER_WAIT_NS;
-use crate::leader::RequestId;
-use crate::replication::{Refused, Replication};
 use crate::session::CatalogWait;
 
 /// Tokens of these barriers begin here; requests have theirs below.

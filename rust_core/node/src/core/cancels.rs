@@ -13,10 +13,10 @@
 //! secret, and never forwards the message again.
 
 use minicbor::{Decoder, Encoder};
+use phantom_txn::cbor::WRITES;
 use phantom_wire::pg::Identity;
 
 use super::NodeCore;
-use crate::control::WRITES;
 use crate::session::PID_NODES;
 
 /// Its tag among the messages of control planes, of which it was one in the first release.

@@ -18,15 +18,15 @@ use std::sync::OnceLock;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Lsn, Map, Nanos, NodeId, Timestamp, mark};
 use phantom_lsm::{Batch, KeySpan, Keyspace, Sight, Span};
-use phantom_mvcc::key::{DATA, RelationId};
+use phantom_mvcc::key::{DATA, RelationId, group_of_set};
 use phantom_mvcc::{Horizon, Reader, intents};
+use phantom_replication::Replication;
+use phantom_runtime::Pool;
+use phantom_txn::catalog::{Catalog, SYSTEM_SET};
+use phantom_txn::leader::expired_outcomes;
 
 use super::NodeCore;
 use super::barriers::Purpose;
-use crate::catalog::{Catalog, SYSTEM_SET, group_of_set};
-use crate::leader::expired_outcomes;
-use crate::replication::Replication;
-use crate::runtime::Pool;
 
 /// The horizon moves so many times while versions are kept.
 const MOVES: u64 = 8;

@@ -5,16 +5,16 @@
 //! must `poll` soon.
 
 use phantom_base::{Error, GroupId, Nanos, NodeId};
+use phantom_replication::frame::{BadFrame, Section};
+use phantom_replication::link::STREAM_CONTROL;
+use phantom_replication::{Formation, Peers, Replication};
+use phantom_txn::gateway::{self, Owner, Start};
+use phantom_txn::leader::work::Work;
 use phantom_wire::pg::Admission;
 
 use super::NodeCore;
 use super::barriers::Purpose;
 use crate::control;
-use crate::frame::{BadFrame, Section};
-use crate::gateway::{self, Owner, Start};
-use crate::leader::work::Work;
-use crate::link::STREAM_CONTROL;
-use crate::replication::{Formation, Peers, Replication};
 use crate::session::{Protocol, SessionEvent, SessionId, SessionOut};
 
 impl NodeCore {

@@ -2,6 +2,7 @@
 
 use phantom_base::{Histogram, Map, Nanos};
 use phantom_raft::ElectionCause;
+use phantom_txn::cbor::WRITES;
 
 use super::NodeCore;
 use crate::control;
@@ -90,6 +91,6 @@ impl NodeCore {
         let (tally, syncs) = (self.sessions.tally(), self.replication.engine().log().syncs());
         let errors: Map<_, _> =
             tally.errors.iter().map(|(it, count)| (it.as_str(), count)).collect();
-        minicbor::to_vec((shown(&tally.statements), shown(&syncs), errors)).expect(control::WRITES)
+        minicbor::to_vec((shown(&tally.statements), shown(&syncs), errors)).expect(WRITES)
     }
 }

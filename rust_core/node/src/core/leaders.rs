@@ -7,10 +7,11 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Map, Nanos, NodeId};
 use phantom_mvcc::Horizon;
-
-use crate::leader::work::{Fragment, Origin};
-use crate::leader::{Context, Effect, GroupLeader, Input, Replica, RequestId, Shared, Worked};
-use crate::runtime::Mailbox;
+use phantom_runtime::Mailbox;
+use phantom_txn::leader::work::{Fragment, Origin};
+use phantom_txn::leader::{
+    Context, Effect, GroupLeader, Input, Replica, RequestId, Shared, Worked,
+};
 
 /// A worker's result, with its group and request.
 pub type Posted = (GroupId, RequestId, Worked);

@@ -9,16 +9,13 @@
 //! - `carry`: executes the effects of the gateway and the leaders
 //! - `keys`: statements and lookups for the Redis protocol
 //! - `leaders`: the leader state of each group
-//! - `adapters`: their synchronous interface to replication
 //! - `barriers`: the core's own read barriers
 //! - `cancels`: query cancellations between nodes
 //! - `collection`: garbage collection of old versions
-//! - `records`: the status of large transactions' intents
 //! - `replicas`: follower reads
 //! - `counts`: metrics
 //! - `role_status`: the node's role status
 
-mod adapters;
 mod barriers;
 mod cancels;
 mod carry;
@@ -28,7 +25,6 @@ mod counts;
 mod groups;
 mod keys;
 mod leaders;
-mod records;
 mod replicas;
 mod role_status;
 mod spill;
@@ -41,6 +37,17 @@ use phantom_base::{
     Clock, Error, GroupId, Nanos, NodeId, Random, SecureRandom, SeededRandom, sqlstate,
 };
 use phantom_mvcc::Horizon;
+use phantom_replication::{Both, Observer, Replication};
+use phantom_runtime::real::trim;
+use phantom_runtime::{Mailbox, Pool, Runtime};
+use phantom_txn::catalog::Catalog;
+use phantom_txn::commit;
+use phantom_txn::commit_records::Records;
+use phantom_txn::gateway::{self, Gateway, Parts};
+use phantom_txn::indexes::{self, Indexes, VectorIndexes};
+use phantom_txn::intent_records::{self, RecordWatcher};
+use phantom_txn::leader::{Commits, Input, Shared};
+use phantom_txn::span::{RemoteReads, Resources, Spans};
 use phantom_types::{Account, QueryMemory};
 use phantom_vfs::{Pending, Vfs, WatchedFs};
 
@@ -48,20 +55,10 @@ use self::barriers::{ASK_AGAIN_NS, OwnBarriers, Purpose};
 use self::collection::Collection;
 pub use self::keys::{KeyAccess, KeyStore};
 use self::leaders::Leaders;
-pub use self::records::RecordWatcher;
 use self::replicas::Current;
-use crate::catalog::Catalog;
-use crate::commit::{self, Records};
 use crate::control::{self, NodeSettings};
-use crate::gateway::{self, Gateway, Parts};
 use crate::health::EPOCH_US;
-use crate::indexes::{self, Indexes, Surroundings, VectorIndexes};
-use crate::leader::{Commits, Input, Shared};
-use crate::replication::{self, Both, Observer, Replication};
-use crate::runtime::real::trim;
-use crate::runtime::{Mailbox, Pool, Runtime};
 use crate::session::{Below, Logins, SessionEvent, SessionId, Sessions};
-use crate::span::{RemoteReads, Resources, Spans};
 
 /// The limit on the values that a query computes at once, and on the rows that it holds back.
 const QUERY_VALUES_BYTES: usize = 256 << 20;
@@ -165,14 +162,14 @@ impl Observed {
 fn replication_settings(
     settings: &NodeSettings,
     observer: Box<dyn Observer>,
-) -> replication::Settings {
-    replication::Settings {
+) -> phantom_replication::Settings {
+    phantom_replication::Settings {
         memory_bytes: settings.memory_bytes,
         cores: settings.cores,
         log_bytes_max: settings.log_bytes_max,
         limits: phantom_raft::Limits::of(settings.network),
         observer,
-        ..replication::Settings::default()
+        ..phantom_replication::Settings::default()
     }
 }
 
@@ -221,7 +218,7 @@ impl NodeCore {
         let engine = Arc::clone(replication.engine());
         catalog.place(groups::placement(&replication));
         catalog.load(&engine)?;
-        records::begin(&replication, &horizon, &commits, &parts)?;
+        intent_records::begin(&replication, &horizon, &commits, &parts)?;
         let collection = Collection::new(settings.keep_versions_ns, &replication, &horizon);
         let memory =
             Account::with_spill_files(settings.sql_memory_bytes, Some(Box::new(spills.clone())));
@@ -233,8 +230,8 @@ impl NodeCore {
         shared.random = SecureRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.clock = Some(Arc::clone(&clock));
-        shared.indexes = written.clone();
-        let around = Surroundings::beside(&shared, fs, &runtime, &clock, written);
+        shared.indexes = written;
+        let around = shared.surroundings(fs, &runtime, &clock);
         let (vectors, indexes) =
             (VectorIndexes::new(around.clone(), dir), Indexes::new(around, dir));
         let remote_reads = RemoteReads::new(&runtime, of_query.clone());
@@ -497,6 +494,6 @@ impl NodeCore {
 }
 
 #[track_caller]
-fn answer(error: &replication::Error) -> Error {
+fn answer(error: &phantom_replication::Error) -> Error {
     Error::new(error.sqlstate(), error.to_string())
 }

@@ -5,11 +5,11 @@
 //! per bound, and no data.
 
 use phantom_base::{GroupId, Map, Nanos, Term, mark, mutant};
+use phantom_txn::leader::work::Staleness;
+use phantom_txn::leader::{Input, Refusal, RequestId};
 
 use super::NodeCore;
 use super::barriers::Purpose;
-use crate::leader::work::Staleness;
-use crate::leader::{Input, Refusal, RequestId};
 
 /// For each group, when its newest opened barrier was requested.
 pub type Current = Map<GroupId, Nanos>;

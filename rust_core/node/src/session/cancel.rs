@@ -6,11 +6,11 @@
 //! disk hangs or the leader is gone, the outcome is reported as unknown (40003).
 
 use phantom_base::{Error, Nanos, Severity, sqlstate};
+use phantom_txn::gateway::{Input, Owner};
 use phantom_wire::pg::Identity;
 
 use super::state::Running;
 use super::{Below, SLOT_BITS, SessionId, Sessions};
-use crate::gateway::{Input, Owner};
 
 /// How long a cancelled write waits for its leader to report the outcome.
 const TOLD_NS: Nanos = 2_000_000_000;
@@ -187,11 +187,11 @@ impl Running {
 mod tests {
     use phantom_base::SeededRandom;
     use phantom_base::sync::Arc;
+    use phantom_runtime::Runtime;
+    use phantom_runtime::real::RealSpawner;
+    use phantom_txn::catalog::Catalog;
 
     use super::*;
-    use crate::catalog::Catalog;
-    use crate::runtime::Runtime;
-    use crate::runtime::real::RealSpawner;
     use crate::session::{Protocol, SLOTS};
 
     #[test]

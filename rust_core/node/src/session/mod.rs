@@ -42,18 +42,18 @@ mod transaction;
 
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, Map, Nanos, NumberIndex, SecureRandom, SeededRandom, Set};
+use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::catalog::CatalogSnapshot;
 use phantom_sql::settings::REPAIR_AFTER;
 use phantom_sql::system::Usage;
+use phantom_txn::catalog::Catalog;
+use phantom_txn::commit::Commits;
+use phantom_txn::gateway::{self, Gateway, Leaders, Owner};
+use phantom_txn::span::Spans;
 use phantom_types::Sizes;
 use phantom_wire::pg::{Identity, Outcome, Progress, Request};
 
-use crate::catalog::Catalog;
-use crate::commit::Commits;
-use crate::gateway::{self, Gateway, Leaders, Owner};
 use crate::health::{Profile, Tally};
-use crate::runtime::{Mailbox, Runtime};
-use crate::span::Spans;
 use decisions::routes::Routes;
 use internal_requests::notifications::Listeners;
 use plans::PlanCache;

@@ -14,6 +14,8 @@ use phantom_base::{Error, sqlstate};
 use phantom_sql::bind::Splitter;
 use phantom_sql::parse::{CHUNK_BYTES, Shape};
 use phantom_sql::statement;
+use phantom_txn::cache::{Bounds, Cache};
+use phantom_txn::leader::PLAN_BYTES_MAX;
 use phantom_types::ENUM_IN;
 use phantom_wire::pg::{Outcome, Piece};
 
@@ -21,8 +23,6 @@ use super::decisions::routes::Route;
 pub(super) use super::texts::is_current;
 use super::texts::{Bound, Stepped, Task, TextWork, bound_anew, declared_types};
 use super::{SessionId, Sessions};
-use crate::cache::{Bounds, Cache};
-use crate::leader::PLAN_BYTES_MAX;
 
 /// Limits of the plan cache. An entry's size is that of its tree and its text.
 const BOUNDS: Bounds = Bounds { count: 8_192, bytes: 8 << 20, largest: PLAN_BYTES_MAX };

@@ -4,12 +4,12 @@
 use phantom_base::{Error, Result};
 use phantom_mvcc::key::RelationId;
 use phantom_sql::catalog::CatalogSnapshot;
+use phantom_txn::catalog::number_key;
+use phantom_txn::gateway::{Input, Start};
+use phantom_txn::leader::work::{Expected, RowPut, Work};
 use phantom_wire::pg::Outcome;
 
 use super::{Below, SessionId, Sessions};
-use crate::catalog::number_key;
-use crate::gateway::{Input, Start};
-use crate::leader::work::{Expected, RowPut, Work};
 
 impl Sessions {
     /// Writes the positions of the sequences that a session's statement has set.

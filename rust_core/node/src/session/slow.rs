@@ -11,10 +11,10 @@
 use minicbor::Encoder;
 use phantom_base::sync::Arc;
 use phantom_base::{Nanos, SqlState};
+use phantom_txn::cbor::WRITES;
 use phantom_wire::pg::{PgSession, Progress};
 
 use super::{Below, SessionId, Sessions};
-use crate::control::WRITES;
 
 /// The limit on logged statements per second. People read the log, and a slow node has other work.
 const TOLD_A_SECOND: u32 = 10;

@@ -4,9 +4,12 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::{Arc, AtomicBool};
 use phantom_base::{Error, GroupId, Nanos, Severity, Timestamp};
+use phantom_sql::catalog::CatalogSnapshot;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_sql::system::Usage;
+use phantom_txn::gateway::{Delivery, Owner, Start};
+use phantom_txn::leader::work::{Call, Staleness, Work};
 use phantom_types::{Datum, EncodedRows, QueryMemory, Share};
 use phantom_wire::pg::{Identity, Outcome, PgSession};
 
@@ -19,9 +22,6 @@ use super::roles::rights::Almighty;
 use super::slow::Timing;
 use super::transaction::Transaction;
 use super::{Protocol, SessionEvent, SessionId};
-use crate::gateway::{Delivery, Owner, Start};
-use crate::leader::work::{Call, Staleness, Work};
-use phantom_sql::catalog::CatalogSnapshot;
 
 /// One session.
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own, and no state")]
@@ -130,7 +130,7 @@ pub struct Running {
     /// The locks that a LOCK TABLE still needs.
     pub table_locks: PendingLocks,
     /// The query's distributed plan, if it runs by one.
-    pub plan: Option<Arc<crate::span::Plan>>,
+    pub plan: Option<Arc<phantom_txn::span::Plan>>,
     /// The result of the statement's call of a cluster function: its relation's OID, and the rows.
     pub call_result: Option<(u32, EncodedRows)>,
 }

@@ -2,15 +2,16 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, SeededRandom, Term, Timestamp};
+use phantom_runtime::Runtime;
+use phantom_runtime::real::RealSpawner;
+use phantom_txn::catalog::Catalog;
+use phantom_txn::commit::Commits;
+use phantom_txn::commit_records::Records;
+use phantom_txn::gateway::{Gateway, Leaders};
+use phantom_txn::span::Spans;
 use phantom_types::QueryMemory;
 
 use super::{Below, Protocol, SessionId, Sessions};
-use crate::catalog::Catalog;
-use crate::commit::{Commits, Records};
-use crate::gateway::{Gateway, Leaders};
-use crate::runtime::Runtime;
-use crate::runtime::real::RealSpawner;
-use crate::span::Spans;
 
 /// A cluster in which no group has a leader.
 struct Nobody;
@@ -41,7 +42,7 @@ impl Leaders for Nobody {
     }
 
     fn named_by_all(&self) -> u64 {
-        crate::FEATURES
+        phantom_replication::features::FEATURES
     }
 }
 

@@ -8,13 +8,12 @@ use std::convert::Infallible;
 use minicbor::decode::Error;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{GroupId, NodeId};
-use phantom_reactor::connections::{Message, RespCommand, RespEvent};
 use phantom_reactor::net::ConnId;
-use phantom_reactor::traffic::{Command, Event};
+use phantom_reactor::traffic::{Command, Event, Message, RespCommand, RespEvent};
 use phantom_wire::http::Response;
 
-use crate::reactor::trust_of;
-use crate::resp::{Resp, binding_fields, mode_of};
+use crate::events::{binding_fields, trust_of};
+use crate::resp::{Resp, mode_of};
 
 type Out<'a> = Encoder<&'a mut Vec<u8>>;
 type Written = Result<(), minicbor::encode::Error<Infallible>>;

@@ -13,9 +13,10 @@ use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Set, Spawner};
-use phantom_node::runtime::real::RealSpawner;
-use phantom_reactor::connections::{Channel, Message, RespCommand, read_frame, write_frame};
-use phantom_reactor::traffic::{Command, Event};
+use phantom_reactor::traffic::{
+    Channel, Command, Event, Message, RespCommand, read_frame, write_frame,
+};
+use phantom_runtime::real::RealSpawner;
 use pyo3::prelude::*;
 
 use crate::reactor::{Reactor, own};

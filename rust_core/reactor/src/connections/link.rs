@@ -8,8 +8,8 @@
 use std::io;
 
 use phantom_base::{Map, NodeId};
-use phantom_node::frame::BadFrame;
-use phantom_node::link::STREAMS;
+use phantom_replication::frame::BadFrame;
+use phantom_replication::link::STREAMS;
 
 use super::ending::Ending;
 use super::socket::Socket;

@@ -68,9 +68,7 @@ use greeting::Greeting;
 use link::{Links, Stream};
 use operators::{Board, Operator};
 use resp::RespClient;
-pub use resp::{RespCommand, RespEvent};
 pub use security::Security;
-pub use serving::{Channel, Message, read_frame, write_frame};
 use socket::Socket;
 pub use turn::{Laps, Turn};
 

@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use phantom_base::Spawner;
 use phantom_base::sync::{Arc, Mutex};
-use phantom_node::runtime::Waker;
+use phantom_runtime::Waker;
 
 use super::ConnId;
 use super::real::Socket;
@@ -122,7 +122,7 @@ mod tests {
     use std::io::{ErrorKind, Read};
     use std::os::unix::net;
 
-    use phantom_node::runtime::real::RealSpawner;
+    use phantom_runtime::real::RealSpawner;
     use rustix::event::{PollFd, PollFlags, poll};
 
     use super::*;

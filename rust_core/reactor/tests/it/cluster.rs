@@ -18,12 +18,12 @@ use phantom_base::{
 };
 use phantom_node::control::NodeSettings;
 use phantom_node::core::NodeCore;
-use phantom_node::replication::{Formation, FormedMember, form};
-use phantom_node::runtime::Runtime;
-use phantom_node::runtime::real::RealSpawner;
 use phantom_reactor::connections::{Connections, Kind, Limits};
 use phantom_reactor::net::sim::{SimNet, SimSockets, SimTrouble};
 use phantom_reactor::traffic::{Command, Event};
+use phantom_replication::{Formation, FormedMember, form};
+use phantom_runtime::Runtime;
+use phantom_runtime::real::RealSpawner;
 use phantom_vfs::{Crash, FaultScript, SimFs, Vfs};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

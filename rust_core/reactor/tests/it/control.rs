@@ -5,11 +5,11 @@
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::{GroupId, Map, Nanos, NodeId, Random, SeededRandom};
-use phantom_node::FEATURES;
-use phantom_node::link::STREAMS;
 use phantom_reactor::net::ConnId;
 use phantom_reactor::net::sim::address;
 use phantom_reactor::traffic::{Command, Event, LinkName, Peer};
+use phantom_replication::features::FEATURES;
+use phantom_replication::link::STREAMS;
 
 use crate::cluster::{MS, PEER};
 use crate::schema::Changes;

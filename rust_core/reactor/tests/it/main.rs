@@ -23,7 +23,7 @@
 
 mod chaos;
 mod client;
-#[path = "../../../node/tests/kit/clock.rs"]
+#[path = "../../../replication/tests/kit/clock.rs"]
 mod clock;
 mod cluster;
 mod connections;
@@ -33,15 +33,15 @@ mod encrypted;
 mod links;
 mod primaries;
 mod schema;
-#[path = "../../../node/tests/kit/seeds.rs"]
+#[path = "../../../replication/tests/kit/seeds.rs"]
 mod seeds;
 mod shards;
 mod slow;
 mod sockets;
 mod statements;
-#[path = "../../../node/tests/kit/trace.rs"]
+#[path = "../../../replication/tests/kit/trace.rs"]
 mod trace;
-#[path = "../../../node/tests/kit/trouble.rs"]
+#[path = "../../../replication/tests/kit/trouble.rs"]
 mod trouble;
 mod upgrade;
 

@@ -12,12 +12,12 @@ use std::time::Duration;
 use phantom_base::{Clock, NodeId, SeededRandom, Spawner};
 use phantom_node::control::NodeSettings;
 use phantom_node::core::NodeCore;
-use phantom_node::replication::{Formation, FormedMember, Peers, form};
-use phantom_node::runtime::Runtime;
-use phantom_node::runtime::real::{RealClock, RealSpawner};
 use phantom_reactor::connections::{Kind, Limits, Security};
 use phantom_reactor::thread::{Listening, Reactor, World};
 use phantom_reactor::traffic::{Command, Event};
+use phantom_replication::{Formation, FormedMember, Peers, form};
+use phantom_runtime::Runtime;
+use phantom_runtime::real::{RealClock, RealSpawner};
 use phantom_vfs::{SimFs, Vfs};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 

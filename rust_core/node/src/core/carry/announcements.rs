@@ -11,15 +11,16 @@
 use minicbor::Decoder;
 use minicbor::decode::Error as Wrong;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Set, Term, Timestamp};
+use phantom_mvcc::key::set_of_group;
+use phantom_replication::Route;
+use phantom_replication::features::MEMBERS;
+use phantom_replication::frame::Section;
+use phantom_runtime::{Mailbox, Pool, Runtime};
+use phantom_txn::catalog::ShardSizes;
+use phantom_txn::cbor::{Read, WRITES, expect_fields};
+use phantom_txn::gateway::wire::envelope::ANNOUNCEMENT;
 
-use crate::MEMBERS;
-use crate::catalog::{ShardSizes, set_of_group};
-use crate::cbor::{Read, WRITES, expect_fields};
 use crate::core::NodeCore;
-use crate::frame::Section;
-use crate::gateway::wire::envelope::ANNOUNCEMENT;
-use crate::replication::Route;
-use crate::runtime::{Mailbox, Pool, Runtime};
 
 /// The time between two looks for something to announce.
 const LOOK_EVERY_NS: Nanos = 1_000_000_000;

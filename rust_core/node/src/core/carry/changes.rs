@@ -16,19 +16,19 @@ use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Timestamp, sqlstate};
 use phantom_mvcc::changes::ChangeRead;
-use phantom_mvcc::key::RelationId;
+use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
+use phantom_replication::features::CHANGES;
+use phantom_runtime::Pool;
 use phantom_sql::catalog::Table;
+use phantom_txn::catalog::number_key;
+use phantom_txn::cbor::Read;
+use phantom_txn::gateway::{Owner, wire};
+use phantom_txn::leader::work::{ReadKind, ShardRead, ShardWork, Work};
+use phantom_txn::span::Request;
 
 use super::change_text;
-use crate::CHANGES;
-use crate::catalog::{group_of_set, number_key, set_of_group};
-use crate::cbor::Read;
 use crate::control::{encode_bytes, encode_failed, encode_ok};
 use crate::core::NodeCore;
-use crate::gateway::{Owner, wire};
-use crate::leader::work::{ReadKind, ShardRead, ShardWork, Work};
-use crate::runtime::Pool;
-use crate::span::Request;
 
 impl NodeCore {
     /// Runs one of the commands; the result arrives in `Effects::rows` or `Effects::pages`.

@@ -11,20 +11,20 @@ mod shards;
 
 use phantom_base::{GroupId, Nanos, NodeId};
 use phantom_raft::{BarrierOutcome, Done, Event};
+use phantom_replication::frame::Section;
+use phantom_replication::link::STREAM_BULK;
+use phantom_replication::{Received, Refused};
+use phantom_txn::adapters::refusal;
+use phantom_txn::gateway::wire::{self, envelope};
+use phantom_txn::gateway::{self, News, Owner};
+use phantom_txn::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
+use phantom_txn::leader::{self, Input, RequestId, Turn};
+use phantom_txn::span::is_fragment_message;
 
 pub use self::announcements::Announcements;
 pub use self::notifications::Relay;
-use super::adapters::refusal;
 use super::{NodeCore, Purpose};
 use crate::control;
-use crate::frame::Section;
-use crate::gateway::wire::envelope;
-use crate::gateway::{self, News, Owner, wire};
-use crate::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
-use crate::leader::{self, Input, RequestId, Turn};
-use crate::link::STREAM_BULK;
-use crate::replication::{Received, Refused};
-use crate::span::is_fragment_message;
 
 impl NodeCore {
     /// Executes all pending effects; returns whether there were any.
@@ -281,7 +281,7 @@ impl NodeCore {
                 control::encode_ok(|out| out.u64(bytes).map(drop))
             }
             News::Shard(ShardReply::Split(keys)) => control::encode_ok(|out| {
-                crate::cbor::write_list(&keys, out, |key, out| out.bytes(key).map(drop))
+                phantom_txn::cbor::write_list(&keys, out, |key, out| out.bytes(key).map(drop))
             }),
             News::Snapshot(reading) => self.encode_now(reading.at()),
             _ => return,

@@ -13,14 +13,14 @@ use std::collections::VecDeque;
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Map, Nanos, NodeId};
+use phantom_replication::features::APPLICATION_SQL;
+use phantom_replication::frame::Section;
+use phantom_replication::link::STREAM_CONTROL;
+use phantom_txn::cbor::{Read, WRITES, read_notifications, write_notifications};
 use phantom_types::Notification;
 use phantom_wire::pg::Notified;
 
-use crate::APPLICATION_SQL;
-use crate::cbor::{Read, WRITES, read_notifications, write_notifications};
 use crate::core::NodeCore;
-use crate::frame::Section;
-use crate::link::STREAM_CONTROL;
 
 const TAG: u8 = 75;
 /// The notifications of a message, which then has at most about 256 KiB: Raft shares the stream.

@@ -1,15 +1,15 @@
 //! Connects spanning jobs and commits across groups to peers, sessions and the control plane.
 
 use phantom_base::{Error, GroupId, Nanos, NodeId, Timestamp, sqlstate};
+use phantom_replication::entry::TxnId;
+use phantom_replication::frame::Section;
+use phantom_txn::cbor::WRITES;
+use phantom_txn::gateway::wire::envelope;
+use phantom_txn::gateway::{self, Leaders as _, Owner};
+use phantom_txn::leader::work::{ShardWork, Work};
+use phantom_txn::span::{Caller, Request};
 
-use crate::cbor::WRITES;
 use crate::core::NodeCore;
-use crate::frame::Section;
-use crate::gateway::wire::envelope;
-use crate::gateway::{self, Leaders as _, Owner};
-use crate::leader::work::{ShardWork, Work};
-use crate::replication::entry::TxnId;
-use crate::span::{Caller, Request};
 
 /// A gateway that has sent nothing for this long loses its open transactions once a request waits.
 const GATEWAY_SILENCE_NS: Nanos = 5_000_000_000;

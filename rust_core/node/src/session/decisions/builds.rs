@@ -3,9 +3,9 @@
 //! The change has committed by then, so a cancellation or a timeout only ends the wait.
 
 use phantom_sql::catalog::CatalogSnapshot;
+use phantom_txn::catalog::OwnObjects;
 
 use super::super::{Below, SessionId, Sessions};
-use crate::catalog::OwnObjects;
 
 /// A committed change that waits for indexes.
 pub struct BuildWait {

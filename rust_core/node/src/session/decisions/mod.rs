@@ -20,9 +20,9 @@ use phantom_sql::bound::Command;
 use phantom_sql::catalog::{Object, Table};
 use phantom_sql::statement::Planned;
 use phantom_sql::system::NOBODYS;
+use phantom_txn::catalog::OwnObjects;
 
 use self::routes::Route;
-use crate::catalog::OwnObjects;
 
 /// The version of the planner's input and output format.
 const PLAN_FORMAT: u32 = 2;

@@ -7,9 +7,8 @@ use std::cell::Cell;
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos};
-
-use crate::cache::{Bounds, Cache};
-use crate::span::Plan;
+use phantom_txn::cache::{Bounds, Cache};
+use phantom_txn::span::Plan;
 
 /// The memory of one route with its index entry, in bytes.
 const ROUTE_BYTES: usize = 64;

@@ -4,10 +4,9 @@
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_mvcc::key::RelationId;
 use phantom_sql::catalog::{Access, CatalogSnapshot, Object, Table};
+use phantom_txn::catalog::{OwnObjects, name_key, number_key};
+use phantom_txn::leader::work::{Expected, RowPut};
 use phantom_types::SCHEMAS;
-
-use crate::catalog::{OwnObjects, name_key, number_key};
-use crate::leader::work::{Expected, RowPut};
 
 /// The writes for changed objects of a database: for each, its schema key (conditional on the old version),
 /// its descriptor and its names.
@@ -164,7 +163,7 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
 
 /// The value stored under an object's schema key.
 fn schema_value(object: &Object) -> Vec<u8> {
-    crate::catalog::schema_value(object.oid(), object.version())
+    phantom_txn::catalog::schema_value(object.oid(), object.version())
 }
 
 /// The keys of the names that an object takes.

@@ -14,6 +14,11 @@
 use minicbor::Encoder;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_mvcc::key::group_of_set;
+use phantom_replication::features::{
+    CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SEARCH, SHARDS,
+};
+use phantom_replication::refuse_unnamed;
 use phantom_sql::catalog::{
     CatalogSnapshot, Database, Distribution, Enumeration, ForeignKey, Index, Namespace, Object,
     Role, Table,
@@ -21,6 +26,9 @@ use phantom_sql::catalog::{
 use phantom_sql::foreign_keys::ResolvedKey;
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::statement::{Body, Planned};
+use phantom_txn::catalog::OwnObjects;
+use phantom_txn::leader::work::{Call, Query, RowPut, Work};
+use phantom_txn::span::Request;
 use phantom_types::TypeId;
 use phantom_wire::pg::Outcome;
 
@@ -31,12 +39,6 @@ use super::super::state::{Again, Session};
 use super::super::{Below, SessionId, Sessions};
 use super::WRITES;
 use super::rows::{emptied, puts, schema_put, shard_puts};
-use crate::catalog::OwnObjects;
-use crate::catalog::group_of_set;
-use crate::leader::work::{Call, Query, RowPut, Work};
-use crate::replication::refuse_unnamed;
-use crate::span::Request;
-use crate::{CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SEARCH, SHARDS};
 
 /// The state of a running schema change, or of the commit of a transaction that made some.
 #[derive(Default)]
@@ -338,10 +340,13 @@ fn needs(objects: &OwnObjects) -> u64 {
             let of_keys = if table.prefixes.is_empty() { 0 } else { CACHE };
             let of_search = if table.search_mapping.is_some() { SEARCH } else { 0 };
             let has_vectors = table.columns.iter().any(|it| it.ty.has_vectors());
-            let of_vectors = if has_vectors { crate::VECTORS } else { 0 };
+            let of_vectors = if has_vectors { phantom_replication::features::VECTORS } else { 0 };
             let includes = table.indexes.iter().any(|index| !index.included.is_empty());
-            let of_options =
-                if includes || table.has_generated() { crate::APPLICATION_SQL } else { 0 };
+            let of_options = if includes || table.has_generated() {
+                phantom_replication::features::APPLICATION_SQL
+            } else {
+                0
+            };
             of_search
                 | of_vectors
                 | of_keys

@@ -12,11 +12,11 @@ use phantom_sql::internal_requests::AdvisoryKey;
 use phantom_sql::settings::Fact;
 use phantom_sql::statement::Planned;
 use phantom_sql::system::{self, LockedBy, ShownLock};
+use phantom_txn::catalog::number_key;
+use phantom_txn::leader::work::Shown;
 use phantom_types::{Draws, EvalContext, Reach};
 
-use crate::catalog::number_key;
 use crate::health::time_of;
-use crate::leader::work::Shown;
 use crate::session::roles::rights::role_of;
 use crate::session::state::Session;
 use crate::session::{Below, SLOT_BITS, SessionId, Sessions};

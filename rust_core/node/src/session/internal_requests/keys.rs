@@ -10,14 +10,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_mvcc::key::RelationId;
+use phantom_replication::features::OUTCOMES;
+use phantom_replication::refuse_unnamed;
 use phantom_sql::statement::Body;
 use phantom_sql::system::NOBODYS;
+use phantom_txn::leader::work::{Expected, Kept, RowPut, Work};
 use phantom_types::{Datum, codec};
 use phantom_wire::pg::Outcome;
 
-use crate::OUTCOMES;
-use crate::leader::work::{Expected, Kept, RowPut, Work};
-use crate::replication::refuse_unnamed;
 use crate::session::state::{Again, Running, Session};
 use crate::session::{Below, SessionId, Sessions};
 

@@ -7,16 +7,16 @@
 use phantom_base::{Error, GroupId, Map};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
+use phantom_replication::entry::TxnId;
 use phantom_sql::internal_requests::{AdvisoryKey, InternalRequest};
+use phantom_txn::gateway::{Input, Part, Start};
+use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Finish, Grant, Held, Kept, Level, Work};
+use phantom_txn::span::{Caller, Request};
 use phantom_types::Datum;
 
-use crate::gateway::{Input, Part, Start};
-use crate::leader::work::{Advisory, AdvisoryAsk, Finish, Grant, Held, Kept, Level, Work};
-use crate::replication::entry::TxnId;
 use crate::session::slow::Wait;
 use crate::session::state::Session;
 use crate::session::{Below, SessionId, Sessions};
-use crate::span::{Caller, Request};
 
 /// The session-level advisory locks of a session.
 pub struct Locks {

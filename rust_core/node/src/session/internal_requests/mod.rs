@@ -23,10 +23,10 @@ use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_sql::internal_requests::InternalRequest;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_sql::system::NOBODYS;
+use phantom_txn::leader::work::Kept;
 use phantom_types::Datum;
 
 use super::{Below, SessionId, Sessions};
-use crate::leader::work::Kept;
 
 /// The internal requests of a running statement.
 pub struct InternalRequests {

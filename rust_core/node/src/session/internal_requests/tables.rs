@@ -9,17 +9,16 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_mvcc::Mode;
+use phantom_mvcc::key::group_of_set;
+use phantom_replication::features::TABLE_LOCKS;
+use phantom_replication::refuse_unnamed;
 use phantom_sql::catalog::Table;
 use phantom_sql::statement::{Body, LockTables, TableLockMode};
 use phantom_sql::system::NOBODYS;
+use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Kept, Work};
+use phantom_txn::leader::{WRITER, schema_key_in};
 use phantom_wire::pg::Outcome;
 
-use crate::TABLE_LOCKS;
-use crate::catalog::group_of_set;
-use crate::leader::WRITER;
-use crate::leader::schema_key_in;
-use crate::leader::work::{Advisory, AdvisoryAsk, Kept, Work};
-use crate::replication::refuse_unnamed;
 use crate::session::plans::{Awaited, is_current};
 use crate::session::state::Again;
 use crate::session::{Below, SessionId, Sessions};

@@ -12,12 +12,12 @@
 use minicbor::Decoder;
 use minicbor::data::Type;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_txn::cbor::{Out, Read, Written, counted, expect_fields, write_list};
 use phantom_types::TypeId;
 use phantom_wire::caller::{Called, Parameter, Rows};
 
 use super::super::{Below, Sessions};
 use super::{Recipient, has_ended};
-use crate::cbor::{Out, Read, Written, counted, expect_fields, write_list};
 use crate::control::{encode_failed, encode_ok, encode_told};
 
 type Statement<'a> = (&'a str, Vec<Parameter<'a>>);

@@ -3,13 +3,13 @@
 use phantom_base::Error;
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
+use phantom_runtime::Pool;
 use phantom_sql::execute::{Finished, Fragment, FragmentInput, Step, StepBudget, Storage};
+use phantom_txn::gateway::Delivery;
+use phantom_txn::leader::cancelled;
 use phantom_types::{EvalContext, Meter};
 use phantom_wire::pg::Outcome;
 
-use crate::gateway::Delivery;
-use crate::leader::cancelled;
-use crate::runtime::Pool;
 use crate::session::slow::Wait;
 use crate::session::state::Running;
 use crate::session::{Below, SessionId, Sessions};

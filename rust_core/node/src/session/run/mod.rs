@@ -15,12 +15,18 @@ mod shard_views;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
+use phantom_replication::features::{ANALYSES, APPLICATION_SQL};
+use phantom_replication::refuse_unnamed;
 use phantom_sql::bound::Command;
 use phantom_sql::catalog::Table;
 use phantom_sql::point::Touched;
 use phantom_sql::settings::{Fact, Wish};
 use phantom_sql::statement::{Body, Planned, Prepared};
 use phantom_sql::system::{NOBODYS, is_live};
+use phantom_txn::gateway::{Delivery, Input, Start};
+use phantom_txn::leader::is_stale_schema;
+use phantom_txn::leader::work::{Call, Query, Work};
+use phantom_txn::span::Request;
 use phantom_types::{Datum, EvalContext, Meter};
 use phantom_wire::pg::Outcome;
 
@@ -29,12 +35,6 @@ use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
 use super::state::{Again, Running};
 use super::{Below, SessionId, Sessions, plans};
-use crate::gateway::{Delivery, Input, Start};
-use crate::leader::is_stale_schema;
-use crate::leader::work::{Call, Query, Work};
-use crate::replication::refuse_unnamed;
-use crate::span::Request;
-use crate::{ANALYSES, APPLICATION_SQL};
 pub(super) use here::LocalRun;
 
 /// The limit on how often a statement is bound again after schema changes.

@@ -1,13 +1,13 @@
 //! Delivery of a running statement's rows and outcome to its session.
 
 use phantom_base::{Error, Severity};
+use phantom_mvcc::Reading;
+use phantom_txn::gateway::{Delivery, Input, News, Owner};
 use phantom_wire::pg::Outcome;
 
-use crate::gateway::{Delivery, Input, News, Owner};
 use crate::session::state::Running;
 use crate::session::transaction::Snapshot;
 use crate::session::{Below, SessionId, Sessions};
-use phantom_mvcc::Reading;
 
 impl Sessions {
     /// Handles a result that the gateway has received for a session's statement.

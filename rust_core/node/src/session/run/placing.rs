@@ -7,19 +7,19 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set};
+use phantom_mvcc::key::group_of_set;
 use phantom_sql::bound::Command;
 use phantom_sql::catalog::Table;
 use phantom_sql::statement::Planned;
 use phantom_sql::system::NOBODYS;
+use phantom_txn::gateway::{Owner, Transaction};
+use phantom_txn::leader::work::{Call, Query, Work};
+use phantom_txn::span::{self, Caller, Plan, Pushdown, Request};
 use phantom_types::{Datum, EvalContext, Meter};
 
-use crate::catalog::group_of_set;
-use crate::gateway::{Owner, Transaction};
-use crate::leader::work::{Call, Query, Work};
 use crate::session::slow::Wait;
 use crate::session::transaction::Snapshot;
 use crate::session::{Below, SessionId, Sessions};
-use crate::span::{self, Caller, Plan, Pushdown, Request};
 
 /// An older snapshot, in milliseconds, is read on this node: other nodes keep no versions for it.
 const SNAPSHOT_YOUNG_MS: u64 = 20_000;

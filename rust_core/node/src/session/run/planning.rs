@@ -4,18 +4,18 @@
 //! local one. A query of local tables uses its plan only to run on several workers.
 
 use phantom_base::sync::Arc;
+use phantom_replication::features::FRAGMENTS;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::Planned;
 use phantom_sql::system::NOBODYS;
+use phantom_txn::span::{Plan, encode_facts};
 
 use super::placing::is_distributed;
-use crate::FRAGMENTS;
 use crate::session::decisions::encode_query;
 use crate::session::decisions::routes::Route;
 use crate::session::slow::Wait;
 use crate::session::state::Running;
 use crate::session::{Below, SessionId, Sessions};
-use crate::span::{Plan, encode_facts};
 
 /// Local tables with fewer rows are not worth several workers.
 const PARALLEL_ROWS_MIN: u64 = 50_000;

@@ -6,9 +6,9 @@ use phantom_sql::catalog::{CatalogSnapshot, Table};
 use phantom_sql::execute::FragmentInput;
 use phantom_sql::statement::Planned;
 use phantom_sql::system::shards::{Cluster, LIVE};
+use phantom_txn::catalog::Catalog;
 use phantom_types::EncodedRows;
 
-use crate::catalog::Catalog;
 use crate::health::Profile;
 use crate::session::{Below, SessionId, Sessions};
 

@@ -2,14 +2,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set};
+use phantom_replication::entry::BoundTable;
+use phantom_txn::commit::Commit;
+use phantom_txn::gateway::{self, Gateway, Input, Owner, Part, Start};
+use phantom_txn::leader::lost_registration;
+use phantom_txn::leader::work::{Finish, Level, Prepare, ShardWork, Work};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
-use crate::commit::Commit;
-use crate::gateway::{self, Gateway, Input, Owner, Part, Start};
-use crate::leader::lost_registration;
-use crate::leader::work::{Finish, Level, Prepare, ShardWork, Work};
-use crate::replication::entry::BoundTable;
 use crate::session::state::Running;
 use crate::session::{Below, SessionId, Sessions};
 

@@ -19,16 +19,15 @@ use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE};
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
+use phantom_txn::catalog::{own_objects, own_statistics, seen_from};
+use phantom_txn::gateway::{Input, Part, Spanned};
+use phantom_txn::leader::work::{Kept, Level};
 use phantom_types::{Dictionary, Relations};
 use phantom_wire::pg::Outcome;
 
 pub use self::writes::{Snapshot, Transaction};
 use super::state::Session;
 use super::{Below, SessionId, Sessions};
-use crate::catalog::{own_objects, own_statistics, seen_from};
-use crate::gateway::{Input, Part};
-use crate::leader::work::{Kept, Level};
-use crate::span::Spanned;
 
 impl Sessions {
     /// The transaction of a session, which begins if there is none.
@@ -63,7 +62,7 @@ impl Sessions {
         let takes_locks = running.query().is_none_or(|planned| may_wait(planned));
         let has_written = session.transaction.as_ref().is_some_and(|it| match group {
             Some(group) => {
-                it.state.groups.get(&group).is_some_and(crate::gateway::Written::has_rows)
+                it.state.groups.get(&group).is_some_and(phantom_txn::gateway::Written::has_rows)
             }
             None => it.has_written(),
         });

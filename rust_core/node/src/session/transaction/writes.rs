@@ -4,15 +4,15 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, Overlay, Own, Reading};
+use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_sql::catalog::{CatalogSnapshot, Table};
+use phantom_txn::gateway;
+use phantom_txn::leader::ENTRY_BYTES_MAX;
+use phantom_txn::leader::work::{FlowId, Kept, Level};
+use phantom_txn::span::tables_in;
 use phantom_types::Share;
 
-use crate::gateway;
-use crate::leader::ENTRY_BYTES_MAX;
-use crate::leader::work::{FlowId, Kept, Level};
-use crate::replication::entry::{BoundTable, TxnId};
 use crate::session::internal_requests::locks::OwnLocks;
-use crate::span::tables_in;
 
 /// Keys of advisory locks, and the modes in which they are still held.
 type Left = Vec<(Vec<u8>, Option<Mode>)>;

@@ -2,7 +2,7 @@
 //! say of its first time must not be taken for an answer of its second.
 
 use phantom_base::{GroupId, NodeId};
-use phantom_node::link::STREAM_BULK;
+use phantom_replication::link::STREAM_BULK;
 
 use super::client::{Answer, Client};
 use super::control;

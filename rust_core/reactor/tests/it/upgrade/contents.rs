@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use phantom_log::{Log, Stream};
 use phantom_lsm::{Direction, Engine, EngineOptions, Keyspace, Ops, Sight, Snapshot, Span};
-use phantom_node::replication::entry::{Decoded, decode_entry};
+use phantom_replication::entry::{Decoded, decode_entry};
 use phantom_vfs::Vfs;
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use phantom_base::{Error, ErrorFields, GroupId, LogIndex, NodeId, Place, ReplicaId, Term};
 use phantom_base::{Timestamp, sqlstate};
-use phantom_node::frame::{Decoder, FrameBuilder, Route, Section};
-use phantom_node::gateway::wire;
-use phantom_node::leader::work::{Call, Expected, FlowId, Fragment, Query, Reply, RowPut};
-use phantom_node::leader::work::{RowSpan, Rows, ToLeader, Work};
 use phantom_raft::{Body, Entry, Heartbeat, HeartbeatAnswer, Line, LineAnswer, Message, Parcel};
 use phantom_raft::{FreeSpace, LeadershipTransfer, Position, decode_parcel, encode_parcel};
+use phantom_replication::frame::{Decoder, FrameBuilder, Route, Section};
+use phantom_txn::gateway::wire;
+use phantom_txn::leader::work::{
+    Call, Expected, FlowId, Fragment, Query, Reply, RowPut, RowSpan, Rows, ToLeader, Work,
+};
 use phantom_types::{DateOrder, DateOutput, Datum, EvalContext, SessionFormat};
 
 const ROUTE: Route = Route { cluster: 0xC0FF_EE01, from: NodeId(2), to: NodeId(1), incarnation: 7 };

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::{GroupId, Map, Random, SeededRandom};
-use phantom_node::claim::claim;
+use phantom_replication::claim::claim;
 use phantom_types::TypeId;
 use phantom_vfs::{FileClass, SimFs, Vfs, write_all_at};
 

@@ -1,0 +1,217 @@
+//! The control plane's commands for this node's replicas, and what the core does when one of them
+//! is made, dropped, emptied or installed.
+//!
+//! ```text
+//! command   [name, ..]                                           result
+//!   change_members, group, expected index, step, node            the new index
+//!   add_replica | drop_replica, group, members                   whether anything changed
+//!   prepare_install, group                                       request
+//!   open_snapshot, group, request                                the snapshot's name
+//!   read_snapshot, name                                          [chunk, is last]
+//!   close_snapshot, name                                         true
+//!   install_chunk, group, chunk                                  whether the snapshot is installed
+//! members   [index, additions, [voter's replica id..], [learner's replica id..]]
+//! request   [replica id, term, commit index, its term]
+//! ```
+
+use minicbor::Decoder;
+use minicbor::decode::Error as DecodeError;
+use phantom_base::{Error, GroupId, LogIndex, NodeId, ReplicaId, Term, sqlstate};
+use phantom_raft::{Member, Members, Position, Step};
+use phantom_replication::frame::Section;
+use phantom_replication::link::STREAM_BULK;
+use phantom_replication::{Refused, SnapshotReply, SnapshotRequest};
+use phantom_txn::catalog::Placement;
+use phantom_txn::cbor::Read;
+
+use super::{NodeCore, answer};
+use crate::control::{encode_failed, encode_ok, encode_told};
+
+enum Command<'a> {
+    ChangeMembers(GroupId, LogIndex, Step, NodeId),
+    AddReplica(GroupId, Members),
+    DropReplica(GroupId, Members),
+    PrepareInstall(GroupId),
+    OpenSnapshot(GroupId, SnapshotRequest),
+    ReadSnapshot(u64),
+    CloseSnapshot(u64),
+    InstallChunk(GroupId, &'a [u8]),
+}
+
+impl NodeCore {
+    /// Runs a command for a replica; the result arrives in `Effects::rows`.
+    pub fn command_replica(&mut self, token: u64, command: &[u8]) {
+        let outcome = match self.decode(&mut Decoder::new(command)) {
+            // After a fatal error the next poll fails too, and ends the node.
+            Ok(command) => match self.obey(token, command) {
+                Ok(outcome) => outcome.map_err(|refused| refusal(&refused)),
+                Err(error) => Err(answer(&error)),
+            },
+            Err(error) => Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, error.to_string())),
+        };
+        self.follow_replicas();
+        let result = outcome.unwrap_or_else(|error| Some(encode_failed(&error)));
+        self.pending.rows.extend(result.map(|result| (token, result)));
+    }
+
+    /// Returns the result, or `None` if a worker will give it.
+    fn obey(
+        &mut self,
+        token: u64,
+        command: Command<'_>,
+    ) -> phantom_replication::Result<Result<Option<Vec<u8>>, Refused>> {
+        let replication = &mut self.replication;
+        let (told, later) = (|it| Some(encode_told(it)), |()| None);
+        Ok(match command {
+            Command::ChangeMembers(group, expected, step, node) => {
+                let changed = replication.change_members(group, expected, step, node);
+                changed.map(|index| Some(encode_ok(|out| out.u64(index.0).map(drop))))
+            }
+            Command::AddReplica(group, list) => replication.add_replica(group, list)?.map(told),
+            Command::DropReplica(group, list) => replication.drop_replica(group, &list)?.map(told),
+            Command::PrepareInstall(group) => replication.prepare_install(group, token)?.map(later),
+            Command::OpenSnapshot(group, request) => {
+                // An older release would take the floor for the newest commit.
+                let has_history =
+                    replication.named_by_all() & phantom_replication::features::CHANGES != 0;
+                let horizon = self.leaders.horizon();
+                let history = horizon.read_history(group, horizon.history_floor(group), true);
+                let history = history.filter(|_| has_history).map(|(reading, _)| reading);
+                replication.open_snapshot(group, (request, history), token).map(later)
+            }
+            Command::ReadSnapshot(name) => {
+                replication.read_snapshot(name, token);
+                Ok(None)
+            }
+            Command::CloseSnapshot(name) => {
+                replication.close_snapshot(name);
+                Ok(told(true))
+            }
+            Command::InstallChunk(group, chunk) => {
+                replication.install_chunk(group, chunk, token).map(later)
+            }
+        })
+    }
+
+    fn decode<'a>(&self, input: &mut Decoder<'a>) -> Read<Command<'a>> {
+        input.array()?;
+        let (name, number) = (input.str()?, input.u64()?);
+        let group = || {
+            let set = number.checked_sub(1).and_then(|set| u32::try_from(set).ok());
+            let group = set.and_then(|set| self.catalog.group_of(set).ok());
+            group.ok_or_else(|| DecodeError::message(format!("no cluster has a group {number}")))
+        };
+        Ok(match name {
+            "change_members" => {
+                let (expected, step) = (LogIndex(input.u64()?), read_step(input)?);
+                Command::ChangeMembers(group()?, expected, step, NodeId(input.u32()?))
+            }
+            "add_replica" => Command::AddReplica(group()?, read_members(input)?),
+            "drop_replica" => Command::DropReplica(group()?, read_members(input)?),
+            "prepare_install" => Command::PrepareInstall(group()?),
+            "open_snapshot" => Command::OpenSnapshot(group()?, read_request(input)?),
+            "read_snapshot" => Command::ReadSnapshot(number),
+            "close_snapshot" => Command::CloseSnapshot(number),
+            "install_chunk" => Command::InstallChunk(group()?, input.bytes()?),
+            _ => return Err(DecodeError::message(format!("no command {name}"))),
+        })
+    }
+
+    /// Founds this node's replica of a shard group whose voters are the cluster's founders. Returns
+    /// false if it cannot, or has done so before.
+    pub fn add_group(&mut self, group: GroupId) -> bool {
+        let set = group.0.checked_sub(1).and_then(|set| u32::try_from(set).ok());
+        // If the log rejects the record, the next poll fails and ends the node.
+        let is_added = set.is_some_and(|set| self.catalog.group_of(set).is_ok())
+            && self.replication.add_shard_group(group) == Ok(Ok(true));
+        self.follow_replicas();
+        is_added
+    }
+
+    /// Sends a large message of the control plane, behind no Raft message; lost if the peer is away.
+    pub fn send_bulk(&mut self, peer: NodeId, message: Vec<u8>) {
+        // The receiver gives up on a snapshot whose chunks stop coming.
+        let _ = self.replication.send(peer, STREAM_BULK, Section::Control, message);
+    }
+
+    /// Passes on the results of snapshot commands.
+    pub(super) fn on_snapshot_replies(
+        &mut self,
+        replies: Vec<(u64, phantom_replication::Result<SnapshotReply>)>,
+    ) {
+        for (token, reply) in replies {
+            let failed = |error| encode_failed(&answer(&error));
+            self.pending.rows.push((token, reply.map_or_else(failed, |it| encode_reply(&it))));
+        }
+    }
+
+    /// Opens or closes replaced replicas for reads and collection. Reads begin only on this thread,
+    /// so none begins in a replica after its purge has.
+    pub(super) fn follow_replicas(&mut self) {
+        let replaced = self.replication.take_replaced();
+        if replaced.is_empty() {
+            return;
+        }
+        for group in &replaced {
+            self.leaders.horizon().set_floor(*group, self.replication.floor(*group));
+            self.current.remove(group);
+        }
+        self.catalog.place(placement(&self.replication));
+        self.forget_garbage(&replaced);
+    }
+}
+
+/// The sets of the readable replicas.
+pub(super) fn placement(replication: &phantom_replication::Replication) -> Placement {
+    let founders: Vec<_> = replication.formation().members.iter().map(|it| it.node).collect();
+    Placement::of(replication.groups().filter(|group| replication.is_readable(*group)), &founders)
+}
+
+/// Every refusal has one SQLSTATE, since the caller treats them alike: it looks again later.
+fn refusal(refused: &Refused) -> Error {
+    Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, refused.to_string())
+}
+
+fn encode_reply(reply: &SnapshotReply) -> Vec<u8> {
+    encode_ok(|out| {
+        match reply {
+            SnapshotReply::Prepared(SnapshotRequest { replica, term, committed }) => {
+                out.encode((replica.0, term.0, committed.index.0, committed.term.0))?
+            }
+            SnapshotReply::Opened(name) => out.u64(*name)?,
+            SnapshotReply::Chunk(bytes, is_last) => out.array(2)?.bytes(bytes)?.bool(*is_last)?,
+            SnapshotReply::Written(is_installed) => out.bool(*is_installed)?,
+        };
+        Ok(())
+    })
+}
+
+fn read_step(input: &mut Decoder<'_>) -> Read<Step> {
+    Ok(match input.str()? {
+        "add_learner" => Step::AddLearner,
+        "promote" => Step::Promote,
+        "demote" => Step::Demote,
+        "remove" => Step::Remove,
+        other => return Err(DecodeError::message(format!("no step {other}"))),
+    })
+}
+
+fn read_members(input: &mut Decoder<'_>) -> Read<Members> {
+    let (index, additions, voters, learners): (u64, u32, Vec<u32>, Vec<u32>) = input.decode()?;
+    let of = |mut replicas: Vec<u32>| {
+        replicas.sort_unstable();
+        replicas.into_iter().map(|replica| Member::of(ReplicaId(replica))).collect()
+    };
+    Ok(Members { index: LogIndex(index), additions, voters: of(voters), learners: of(learners) })
+}
+
+fn read_request(input: &mut Decoder<'_>) -> Read<SnapshotRequest> {
+    // As in Raft's messages: a peer's term must be safe to increment.
+    const TERM_MAX: u64 = 1 << 62;
+    let (replica, term, index, its_term): (u32, u64, u64, u64) = input.decode()?;
+    if term > TERM_MAX {
+        return Err(DecodeError::message(format!("term {term} is out of range")));
+    }
+    let committed = Position { index: LogIndex(index), term: Term(its_term) };
+    Ok(SnapshotRequest { replica: ReplicaId(replica), term: Term(term), committed })
+}

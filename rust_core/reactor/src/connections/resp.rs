@@ -1,0 +1,267 @@
+//! Connections of the Redis listener: bytes between a socket and its `RespSession`, and the events
+//! and commands between that session and the control plane (`phantomdb/core/resp`).
+
+use std::io;
+use std::sync::Arc;
+
+use phantom_base::{Map, Nanos};
+use phantom_node::core::{KeyAccess, NodeCore};
+use phantom_node::session::SessionId;
+use phantom_wire::resp::{LaneId, RespSession, Shared, Usage};
+
+use super::ending::Ending;
+use super::socket::Socket;
+use super::{Conn, Connections, Fate, Hands, Part, WRITE_BYTES_A_TURN};
+use crate::net::{ConnId, Net};
+use crate::traffic::{Event, RespCommand, RespEvent};
+
+const LOADING: &[u8] = b"-LOADING PhantomDB is starting up\r\n";
+
+/// The state that the listener's connections share.
+#[derive(Debug, Default)]
+pub struct Listener {
+    shared: Shared,
+    /// The internal sessions of the combiner's lanes.
+    lanes: Map<LaneId, KeyAccess>,
+    /// The catalog version at which the bindings were last compared.
+    pub catalog_version: u64,
+    /// How often the bindings have changed.
+    changes: u64,
+}
+
+impl Listener {
+    /// Reads the bindings if the catalog has changed. Returns an event if they have too.
+    pub fn refresh(&mut self, core: &NodeCore) -> Option<RespEvent> {
+        let bindings = core.key_bindings(&mut self.catalog_version)?;
+        if bindings == self.shared.bindings {
+            return None;
+        }
+        (self.shared.bindings, self.shared.bound_gets) = (bindings, Map::new());
+        self.changes += 1;
+        Some(self.bindings())
+    }
+
+    /// The event that reports the current bindings.
+    pub fn bindings(&self) -> RespEvent {
+        RespEvent::Bindings(self.changes, self.shared.bindings.clone())
+    }
+}
+
+/// How far a connection has come, as the control plane knows it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Reported {
+    #[default]
+    Nothing,
+    Opened,
+    Ended,
+}
+
+/// A client of the Redis listener.
+#[derive(Debug, Default)]
+pub struct RespClient {
+    session: RespSession,
+    access: KeyAccess,
+    reported: Reported,
+    /// Whether the output has ended. Input is then drained, since a reset could lose the last reply.
+    is_lingering: bool,
+}
+
+impl RespClient {
+    pub fn wants_bytes(&self) -> bool {
+        self.is_lingering || self.session.wants_input()
+    }
+
+    /// Reads the socket once, and serves the commands.
+    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+        if !self.wants_bytes() {
+            return Ok(Fate::Stays);
+        }
+        let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
+        if self.is_lingering {
+            return Ok(if count == 0 { Fate::Closes(Ending::SessionEnded) } else { Fate::Stays });
+        }
+        if self.reported == Reported::Nothing {
+            if count == 0 {
+                return Ok(Fate::Closes(Ending::ClientLeft));
+            }
+            self.open(socket, hands);
+        }
+        hands.resp.shared.usage.bytes_in.add(count);
+        self.session.feed(&hands.buffer[..count]);
+        socket.is_ending |= count == 0;
+        self.serve(socket, hands)
+    }
+
+    fn open(&mut self, socket: &Socket, hands: &mut Hands<'_>) {
+        if hands.is_starting {
+            self.session.send(LOADING, false);
+            return self.session.close();
+        }
+        self.reported = Reported::Opened;
+        let admission = hands.security.admission(socket);
+        let opened = RespEvent::Opened(socket.id, socket.address.clone(), admission);
+        hands.events.push_back(Event::Resp(opened));
+    }
+
+    /// Advances the session and sends its output.
+    pub fn serve(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+        if hands.is_draining {
+            if self.reported == Reported::Nothing {
+                return Ok(Fate::Closes(Ending::Drained));
+            }
+            self.session.drain();
+        }
+        self.step(socket.id, hands);
+        if self.session.has_overflowed() {
+            hands.resp.shared.usage.slow_clients.add(1);
+            return Ok(Fate::Closes(Ending::TookTooLong));
+        }
+        let has_ended = socket.is_ending || hands.is_draining;
+        if has_ended && self.reported == Reported::Opened && self.session.is_busy() {
+            self.reported = Reported::Ended;
+            hands.events.push_back(Event::Resp(RespEvent::Ended(socket.id)));
+        }
+        let mut budget = WRITE_BYTES_A_TURN;
+        socket.flush(hands.net, &mut budget)?;
+        if !socket.has_sent_all() {
+            return Ok(Fate::Stays);
+        }
+        let out = self.session.take_out();
+        if !out.is_empty() {
+            hands.resp.shared.usage.bytes_out.add(out.len());
+            socket.push(out);
+            socket.hand_over(hands.net);
+            socket.flush(hands.net, &mut budget)?;
+        }
+        // Other connections have their turn before the next batch.
+        hands.serves_again = self.session.has_more();
+        if self.session.is_closing() && socket.has_sent_all() && !self.is_lingering {
+            if socket.has_ended() || hands.is_draining {
+                return Ok(Fate::Closes(Ending::ClientLeft));
+            }
+            socket.finish(hands.net)?;
+            self.is_lingering = true;
+            socket.deadline = Some(hands.now + hands.limits.linger_ns);
+        }
+        Ok(Fate::Stays)
+    }
+
+    fn step(&mut self, id: ConnId, hands: &mut Hands<'_>) {
+        let Some(core) = hands.core.as_deref_mut() else { return };
+        if self.reported == Reported::Nothing {
+            return;
+        }
+        hands.events.extend(hands.resp.refresh(core).map(Event::Resp));
+        let before = self.access.session();
+        let mut store = core.key_store(&mut self.access);
+        let commands = self.session.step(
+            &mut hands.resp.shared,
+            &mut store,
+            id.number(),
+            hands.now / 1_000_000,
+        );
+        hands.stirred |= store.has_started() || hands.resp.shared.can_start_round();
+        if self.access.session() != before {
+            (hands.closed, hands.opened) = (before, self.access.session());
+        }
+        hands.events.extend(commands.map(|it| Event::Resp(RespEvent::Commands(id, it))));
+    }
+
+    /// Whether its opening was reported, so that the serving process has state for it.
+    pub fn is_reported(&self) -> bool {
+        self.reported != Reported::Nothing
+    }
+
+    /// The internal session that runs its statements, if it has one.
+    pub fn sql_session(&self) -> Option<SessionId> {
+        self.access.session()
+    }
+}
+
+impl Connections {
+    /// The counters of the Redis listener, and the uses of keys.
+    pub fn resp_usage(&self) -> Arc<Usage> {
+        Arc::clone(&self.resp.shared.usage)
+    }
+
+    /// Starts the statements for the SETs that connections have submitted. Call before the core is polled.
+    pub(super) fn start_rounds(&mut self) {
+        let (Some(core), Listener { shared, lanes, .. }) = (&mut self.core, &mut self.resp) else {
+            return;
+        };
+        for lane in shared.busy_lanes() {
+            let access = lanes.entry(lane.clone()).or_insert_with(KeyAccess::of_lane);
+            shared.start_round(&lane, &mut core.key_store(access));
+        }
+    }
+
+    /// Gives connections the outcomes of those statements. Call after the core was polled.
+    pub(super) fn finish_rounds(&mut self) {
+        for lane in self.resp.shared.busy_lanes() {
+            let (Some(core), Some(access)) = (&mut self.core, self.resp.lanes.get_mut(&lane))
+            else {
+                continue;
+            };
+            let ended = self.resp.shared.finish_round(&lane, &mut core.key_store(access));
+            let Some((connections, outcome)) = ended else { continue };
+            for id in connections {
+                self.change_resp(ConnId::of(id), |_, session| session.end_round(outcome.clone()));
+            }
+        }
+        self.stirred |= self.resp.shared.can_start_round();
+    }
+
+    pub(super) fn obey_resp(&mut self, net: &mut dyn Net, command: RespCommand, now: Nanos) {
+        match command {
+            RespCommand::Reply(id, bytes, mode) => self.change_resp(id, |socket, session| {
+                if mode.role.is_some() && !session.is_closing() {
+                    socket.deadline = None;
+                }
+                session.send(&bytes, false);
+                session.resume(mode);
+            }),
+            RespCommand::Send(id, bytes) => self.change_resp(id, |_, it| it.send(&bytes, false)),
+            RespCommand::Push(ids, bytes) => {
+                for id in ids {
+                    self.change_resp(id, |_, session| session.send(&bytes, true));
+                }
+            }
+            RespCommand::Close(id) => {
+                // A client that does not read must not keep its connection.
+                let deadline = now + self.limits.linger_ns;
+                self.change_resp(id, |socket, session| {
+                    socket.deadline = Some(deadline);
+                    session.close();
+                });
+                self.write_one(net, id, now);
+            }
+            RespCommand::SetFull(is_full) => self.resp.shared.is_full = is_full,
+            RespCommand::SetBoundGets(change, texts) if change == self.resp.changes => {
+                let texts = texts.into_iter().filter(|(_, text)| !text.contains('\0'));
+                self.resp.shared.bound_gets = texts.map(|(it, text)| (it, text.into())).collect();
+            }
+            RespCommand::SetBoundGets(..) => {}
+            RespCommand::RouteTo(channel) => self.route_to(net, channel, now),
+        }
+    }
+
+    /// Changes a connection, if it still exists, and has it served in this turn.
+    fn change_resp(&mut self, id: ConnId, change: impl FnOnce(&mut Socket, &mut RespSession)) {
+        if let Some(Conn { socket, part: Part::Resp(client), .. }) = self.conns.get_mut(id) {
+            change(socket, &mut client.session);
+            self.to_write.insert(id);
+        }
+    }
+
+    /// Releases what a closed connection held.
+    pub(super) fn resp_closed(&mut self, id: ConnId, client: &RespClient) {
+        if client.reported != Reported::Nothing {
+            self.events.push_back(Event::Resp(RespEvent::Closed(id)));
+        }
+        if let (Some(session), Some(core)) = (client.sql_session(), &mut self.core) {
+            self.sessions.remove(&session);
+            core.close_own_session(session);
+            self.stirred = true;
+        }
+    }
+}

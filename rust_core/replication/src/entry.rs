@@ -1,0 +1,266 @@
+//! The format of log entries: the common header, and the body of a batch.
+//!
+//! ```text
+//! entry  kind u8 | flags u8 (0) | 0 u16 | group_epoch u32 | closed_ts u64 | body
+//! batch  txn id 16 B | count u32 | count x (table oid u32, descriptor version u32) | packed ops
+//! ```
+//!
+//! Entries that hold a member list have the same header; `phantom_raft` makes them.
+//!
+//! Little endian; the ops are `phantom_lsm`'s packed batch. Entries hold final bytes, so apply
+//! evaluates nothing. Local entries are valid by construction and a peer's are checked before they
+//! are logged, so an entry that fails to decode later means corruption.
+
+use std::sync::Arc;
+
+use phantom_base::bytes::{Reader, Truncated};
+use phantom_lsm::{Batch, Ops};
+use phantom_raft::{MEMBERS_KIND, MalformedMembers, Members};
+
+use crate::features::{INTENTS, SHARDS};
+
+/// Bytes before an entry's body.
+pub const HEADER_BYTES: usize = 16;
+
+/// Spare capacity for the operations of a small write, so that its buffer need not grow.
+const OPS_CAPACITY: usize = 256;
+
+/// The epoch of a group that was never split nor merged.
+const FIRST_EPOCH: u32 = 0;
+
+/// What an entry does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntryKind {
+    /// Nothing; a leader begins its term with one.
+    Noop,
+    /// Writes operations.
+    Batch,
+    /// A batch that includes intent records.
+    Intents,
+    /// A batch that includes records of a commit across groups.
+    Vote,
+}
+
+impl EntryKind {
+    /// The feature bits that a release needs to read this kind; 0 if every release can.
+    pub fn needs(self) -> u64 {
+        match self {
+            Self::Noop | Self::Batch => 0,
+            Self::Intents => INTENTS,
+            Self::Vote => SHARDS,
+        }
+    }
+}
+
+/// The id of a transaction; all zero where there is none.
+pub type TxnId = [u8; 16];
+
+/// A table that a batch was bound to, and the version of its descriptor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BoundTable {
+    /// The table's oid.
+    pub oid: u32,
+    /// The version that the writes were made for.
+    pub version: u32,
+}
+
+/// The body of a batch, as it stands in the entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BatchBody<'a> {
+    /// The transaction that wrote it.
+    pub txn: TxnId,
+    /// The tables that it was bound to.
+    pub tables: Vec<BoundTable>,
+    /// Packed operations.
+    pub ops: &'a [u8],
+}
+
+/// A decoded entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Decoded<'a> {
+    /// Nothing to do.
+    Noop,
+    /// To be applied.
+    Batch(BatchBody<'a>),
+    /// The group's new member list.
+    Members(Members),
+}
+
+/// The reason why an entry does not decode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MalformedEntry {
+    /// They end too early.
+    #[error(transparent)]
+    Truncated(#[from] Truncated),
+    /// A kind, flag or epoch of a newer release.
+    #[error("an entry of kind {kind}, flags {flags}, epoch {epoch}")]
+    Unknown {
+        /// Its kind.
+        kind: u8,
+        /// Its flags.
+        flags: u8,
+        /// The epoch of the group that it was proposed in.
+        epoch: u32,
+    },
+    /// The operations of a batch do not decode.
+    #[error("the operations of a batch are damaged")]
+    Ops,
+    /// A member list does not decode.
+    #[error(transparent)]
+    Members(#[from] MalformedMembers),
+}
+
+/// An entry to propose. It is encoded once, and the same bytes are logged, sent and applied. Its
+/// operations were packed locally, so they need no check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewEntry {
+    /// The entry's kind.
+    pub kind: EntryKind,
+    /// The encoded entry, header included.
+    pub bytes: Arc<[u8]>,
+    /// Whether it adds no rows, so that a full disk may accept it into its reserve.
+    pub is_removal: bool,
+}
+
+impl NewEntry {
+    /// One that does nothing.
+    pub fn noop() -> Self {
+        Self { kind: EntryKind::Noop, bytes: header(EntryKind::Noop, 0).into(), is_removal: false }
+    }
+
+    /// A batch of a transaction's writes, bound to `tables`; `write` packs them directly into the
+    /// entry.
+    pub fn batch(txn: TxnId, tables: &[BoundTable], write: impl FnOnce(&mut Batch)) -> Self {
+        Self::of_kind(EntryKind::Batch, txn, tables, write)
+    }
+
+    /// Like `batch`, for writes that include intent records.
+    pub fn intents(txn: TxnId, tables: &[BoundTable], write: impl FnOnce(&mut Batch)) -> Self {
+        Self::of_kind(EntryKind::Intents, txn, tables, write)
+    }
+
+    /// A step of a commit across groups.
+    pub fn vote(txn: TxnId, tables: &[BoundTable], write: impl FnOnce(&mut Batch)) -> Self {
+        Self::of_kind(EntryKind::Vote, txn, tables, write)
+    }
+
+    fn of_kind(
+        kind: EntryKind,
+        txn: TxnId,
+        tables: &[BoundTable],
+        write: impl FnOnce(&mut Batch),
+    ) -> Self {
+        let mut head = header(kind, 20 + tables.len() * 8);
+        head.extend_from_slice(&txn);
+        let count = u32::try_from(tables.len()).expect("a transaction binds a few tables");
+        head.extend_from_slice(&count.to_le_bytes());
+        for table in tables {
+            head.extend_from_slice(&table.oid.to_le_bytes());
+            head.extend_from_slice(&table.version.to_le_bytes());
+        }
+        let mut ops = Batch::behind(head);
+        write(&mut ops);
+        Self { kind, bytes: ops.into_bytes().into(), is_removal: false }
+    }
+
+    /// The size of the body in bytes.
+    #[inline]
+    pub fn body_bytes(&self) -> usize {
+        self.bytes.len() - HEADER_BYTES
+    }
+}
+
+/// An entry's header, with capacity for `free_space` more bytes and some operations.
+fn header(kind: EntryKind, free_space: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + free_space + OPS_CAPACITY);
+    let kind = match kind {
+        EntryKind::Noop => 0,
+        EntryKind::Batch => 1,
+        EntryKind::Intents => 2,
+        EntryKind::Vote => 3,
+    };
+    bytes.extend_from_slice(&[kind, 0, 0, 0]);
+    bytes.extend_from_slice(&FIRST_EPOCH.to_le_bytes());
+    bytes.extend_from_slice(&0_u64.to_le_bytes());
+    bytes
+}
+
+/// Decodes an entry without checking each operation; see `check_entry`.
+pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
+    let mut r = Reader::new(bytes);
+    let [kind, flags, _, _] = r.array()?;
+    let epoch = r.u32()?;
+    let _closed_ts = r.u64()?;
+    if flags != 0 || epoch != FIRST_EPOCH {
+        return Err(MalformedEntry::Unknown { kind, flags, epoch });
+    }
+    match kind {
+        0 => Ok(Decoded::Noop),
+        1..=3 => decode_batch(r.rest()).map(Decoded::Batch),
+        MEMBERS_KIND => Ok(Decoded::Members(Members::decode(r.rest())?)),
+        _ => Err(MalformedEntry::Unknown { kind, flags, epoch }),
+    }
+}
+
+/// Checks an entry, including every operation.
+pub fn check_entry(bytes: &[u8]) -> Result<(), MalformedEntry> {
+    match decode_entry(bytes)? {
+        Decoded::Noop | Decoded::Members(_) => Ok(()),
+        Decoded::Batch(batch) if Ops::new(batch.ops).all(|op| op.is_ok()) => Ok(()),
+        Decoded::Batch(_) => Err(MalformedEntry::Ops),
+    }
+}
+
+/// Takes a batch's body apart.
+fn decode_batch(body: &[u8]) -> Result<BatchBody<'_>, MalformedEntry> {
+    let mut r = Reader::new(body);
+    let txn = r.array()?;
+    let count = r.u32()?;
+    let mut tables = Vec::new();
+    for _ in 0..count {
+        tables.push(BoundTable { oid: r.u32()?, version: r.u32()? });
+    }
+    Ok(BatchBody { txn, tables, ops: r.rest() })
+}
+
+#[cfg(test)]
+mod tests {
+    use phantom_lsm::Keyspace;
+
+    use super::*;
+
+    const TABLES: [BoundTable; 2] =
+        [BoundTable { oid: 16_384, version: 3 }, BoundTable { oid: 7, version: 1 }];
+
+    fn entry(tables: &[BoundTable]) -> NewEntry {
+        NewEntry::batch([9; 16], tables, |ops| {
+            ops.put(Keyspace::PREPARED, b"key", b"value");
+        })
+    }
+
+    #[test]
+    fn an_entry_comes_back_as_it_was_written() {
+        let mut ops = Batch::new();
+        ops.put(Keyspace::PREPARED, b"key", b"value");
+        let batch = BatchBody { txn: [9; 16], tables: TABLES.to_vec(), ops: ops.bytes() };
+        let entry = entry(&TABLES);
+        assert_eq!(decode_entry(&entry.bytes), Ok(Decoded::Batch(batch)));
+        assert_eq!(check_entry(&entry.bytes), Ok(()));
+        assert_eq!(entry.body_bytes(), 20 + 16 + ops.bytes().len());
+        assert_eq!(decode_entry(&NewEntry::noop().bytes), Ok(Decoded::Noop));
+    }
+
+    #[test]
+    fn what_is_cut_or_of_a_newer_release_is_refused() {
+        let mut bytes = entry(&TABLES[..1]).bytes.to_vec();
+        let without_ops = HEADER_BYTES + 20 + 8;
+        for cut in 0..bytes.len() {
+            assert_eq!(check_entry(&bytes[..cut]).is_ok(), cut == without_ops, "cut at {cut}");
+        }
+        bytes[0] = 9;
+        assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { kind: 9, .. })));
+        bytes[0] = 1;
+        bytes[1] = 1;
+        assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { flags: 1, .. })));
+    }
+}

@@ -1,0 +1,101 @@
+//! The capabilities that nodes announce to each other, one bit each.
+
+/// The feature bits that this release supports beyond the first release.
+///
+/// They are sent in every handshake. An entry that needs a feature is proposed only after all
+/// members have announced it.
+///
+/// ```text
+/// 1    promises between nodes, and leases that rest on them
+/// 2    heartbeats with a sum, in which idle groups have no line
+/// 4    intents of transactions that are too large for one entry
+/// 8    tables whose indexes are over expressions, or have conditions
+/// 16   enumerated types, and tables with columns of them
+/// 32   foreign keys that set defaults or some of their columns, can be deferred, or MATCH FULL; constraints that
+///      are NOT VALID
+/// 64   idempotency keys: rows that are written where none is that has not expired
+/// 128  databases beside the first, whose schemas have its number behind their names
+/// 256  statements that find out what is in a table
+/// 512  writes for the leader of one term alone, and the question whether one has committed
+/// 1024 answers to heartbeats that tell of a full disk which still accepts removals
+/// 2048 word to a leader that a transaction has gone back to a savepoint
+/// 4096 tables with columns of `pg_lsn`; control messages of availability (`NodeReport`, `HandOver`)
+/// 8192 writers hold schema keys in SHARE mode, so that LOCK TABLE can keep them out
+/// 16384 shard groups, and descriptors of distributed and reference tables
+/// 32768 the list of nodes, joins, changes of a group's members, and snapshots
+/// 65536 fragments of distributed plans
+/// 131072 descriptors of tables with key prefixes; the `phantom` functions; control messages of the cache
+/// 262144 descriptors of tables with a search mapping; control messages of search
+/// 524288 columns of `vector`, and `hnsw` indexes
+/// 1048576 retention holds, the read of changes, snapshots with readable history, and the placement policy
+/// 2097152 writes in WITH, more places for subqueries, generated columns, INCLUDE, and notifications
+/// 16777216 control messages that make a node apply the newest catalog
+/// ```
+pub const FEATURES: u64 = 1
+    | SUMS
+    | INTENTS
+    | FORMULAS
+    | ENUMERATIONS
+    | CONSTRAINTS
+    | OUTCOMES
+    | DATABASES
+    | ANALYSES
+    | TERMS
+    | REMOVALS
+    | SAVEPOINTS
+    | LSNS
+    | TABLE_LOCKS
+    | CHANGES
+    | FRAGMENTS
+    | CATALOG_BARRIERS
+    | SHARDS
+    | CACHE
+    | SEARCH
+    | VECTORS
+    | APPLICATION_SQL
+    | MEMBERS;
+
+/// Feature bit: heartbeats summarise idle groups.
+pub const SUMS: u64 = 2;
+/// Feature bit: intents, for transactions that are too large for one entry.
+pub const INTENTS: u64 = 4;
+/// Feature bit: expression indexes and partial indexes.
+pub const FORMULAS: u64 = 8;
+/// Feature bit: enumerated types.
+pub const ENUMERATIONS: u64 = 16;
+/// Feature bit: further foreign key options, and NOT VALID constraints.
+pub const CONSTRAINTS: u64 = 32;
+/// Feature bit: idempotency keys.
+pub const OUTCOMES: u64 = 64;
+/// Feature bit: more than one database.
+pub const DATABASES: u64 = 128;
+/// Feature bit: statements that collect table statistics.
+pub const ANALYSES: u64 = 256;
+/// Feature bit: writes bound to one term, and queries for their outcome.
+pub const TERMS: u64 = 512;
+/// Feature bit: a full disk can report that it still accepts entries that free space.
+pub const REMOVALS: u64 = 1024;
+/// Feature bit: leaders are notified of ROLLBACK TO a savepoint.
+pub const SAVEPOINTS: u64 = 2048;
+/// Feature bit: `pg_lsn` columns and availability control messages.
+pub const LSNS: u64 = 4096;
+/// Feature bit: leaders make writers wait for LOCK TABLE in its SHARE and EXCLUSIVE modes.
+pub const TABLE_LOCKS: u64 = 8192;
+/// Feature bit: retention holds and the read of changes.
+pub const CHANGES: u64 = 1_048_576;
+/// Feature bit: shard groups and distributed tables.
+pub const SHARDS: u64 = 16_384;
+/// Feature bit: a node runs fragments for other gateways.
+pub const FRAGMENTS: u64 = 65_536;
+/// Feature bit: control messages that make a node apply the newest catalog.
+pub const CATALOG_BARRIERS: u64 = 16_777_216;
+/// Feature bit: key prefixes of tables, and the cache of the Redis protocol.
+pub const CACHE: u64 = 131_072;
+/// Feature bit: search indexes.
+pub const SEARCH: u64 = 262_144;
+/// Feature bit: the type `vector`, and its indexes.
+pub const VECTORS: u64 = 524_288;
+/// Feature bit: writes in WITH, more places for subqueries, generated columns, INCLUDE, and notifications.
+pub const APPLICATION_SQL: u64 = 2_097_152;
+/// Feature bit: nodes join and leave, and groups change their members.
+pub const MEMBERS: u64 = 32_768;

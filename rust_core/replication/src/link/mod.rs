@@ -1,0 +1,115 @@
+//! The link to one peer: its send queues and partly received frames.
+//!
+//! Stream 0 carries control and Raft messages and stream 1 bulk data, so bulk data never delays a
+//! vote. Each stream has a bounded queue. On overflow a Raft message is dropped, as on a network,
+//! and any other is refused. Liveness messages (heartbeats, their answers, clock reports) bypass
+//! the queues: the newest of each kind is sent first, even while the clock issues no timestamps. A
+//! parcel with an entry over 512 KiB travels in pieces on stream 1 and is delivered once complete.
+//!
+//! `outgoing` queues messages and builds frames; `incoming` decodes frames and reassembles parcels.
+
+mod incoming;
+mod outgoing;
+#[cfg(test)]
+mod tests;
+
+use phantom_base::{Nanos, NodeId};
+use phantom_raft::Parcel;
+
+use crate::frame::{Decoder, Route, Section};
+use incoming::Assembly;
+use outgoing::{Beats, OutQueue};
+
+/// Streams of a link.
+pub const STREAMS: usize = 2;
+/// Control and Raft.
+pub const STREAM_CONTROL: u8 = 0;
+/// Bulk: large entries, batches of queries.
+pub const STREAM_BULK: u8 = 1;
+
+/// Nothing was queued: the peer does not take bytes as fast as they come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the queue to the peer is full, or the message is over 1 MiB")]
+pub struct QueueFull;
+
+/// A message received from a peer.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Inbound {
+    /// For the Raft machine.
+    Parcel(Parcel),
+    /// For the layer that owns that section.
+    Payload(Section, Vec<u8>),
+}
+
+/// A link to one peer.
+#[derive(Debug)]
+pub struct Link {
+    /// The route of outgoing frames.
+    out_route: Route,
+    /// The route that incoming frames must carry; `None` while disconnected.
+    in_route: Option<Route>,
+    out: [OutQueue; STREAMS],
+    beats: Beats,
+    decoders: [Decoder; STREAMS],
+    /// When the frame that is coming in on each stream began.
+    began_at: [Option<Nanos>; STREAMS],
+    /// When a frame came last.
+    heard_at: Option<Nanos>,
+    assembly: Option<Assembly>,
+    next_piece: u64,
+    /// Bound of each out-queue in bytes.
+    queue_bytes_max: usize,
+}
+
+impl Link {
+    /// Creates a disconnected link whose outgoing frames carry `route`.
+    pub fn new(route: Route, queue_bytes_max: usize) -> Self {
+        Self {
+            out_route: route,
+            in_route: None,
+            out: Default::default(),
+            beats: Beats::default(),
+            decoders: Default::default(),
+            began_at: Default::default(),
+            heard_at: None,
+            assembly: None,
+            next_piece: 0,
+            queue_bytes_max,
+        }
+    }
+
+    /// Starts a connection after a handshake with the peer's `incarnation`. Data queued for an
+    /// older connection is dropped, since part of it may have been sent.
+    pub fn connect(&mut self, incarnation: u32) {
+        self.disconnect();
+        let Route { cluster, from, to, .. } = self.out_route;
+        self.in_route = Some(Route { cluster, from: to, to: from, incarnation });
+    }
+
+    /// Drops the connection and all buffered data.
+    pub fn disconnect(&mut self) {
+        self.in_route = None;
+        self.out = Default::default();
+        self.beats = Beats::default();
+        self.decoders = Default::default();
+        self.began_at = Default::default();
+        self.heard_at = None;
+        self.assembly = None;
+    }
+
+    /// Whether the handshake has completed.
+    #[inline]
+    pub fn is_connected(&self) -> bool {
+        self.in_route.is_some()
+    }
+
+    /// When the last frame arrived on this link.
+    pub fn heard_at(&self) -> Option<Nanos> {
+        self.heard_at
+    }
+
+    /// The peer.
+    pub fn peer(&self) -> NodeId {
+        self.out_route.to
+    }
+}

@@ -1,0 +1,410 @@
+//! The `poll` loop of replication: does all ready work without blocking.
+
+use std::sync::Arc;
+
+use phantom_base::{GroupId, LogIndex, Lsn, Nanos, NodeId, Term, mutant};
+use phantom_log::{Entry, Level, Record, Stream};
+use phantom_lsm::Engine;
+use phantom_raft::{
+    Body, Committed, Event, LogRecord, MEMBERS_KIND, Message, Parcel, Position, Ready,
+};
+use phantom_runtime::Pool;
+
+use super::clock::{ClockNews, encode_support};
+use super::error::Result;
+use super::formation::{encode_bound, encode_hard_state, group_slot, mark_membership, node_slot};
+use super::log_view::LogView;
+use super::workers::apply::{Mark, Report};
+use super::{Effects, Replication};
+use crate::features::MEMBERS;
+use crate::link::{Link, STREAM_BULK, STREAM_CONTROL};
+
+/// The interval between checks for entries to release.
+const RELEASE_EVERY_NS: Nanos = 250_000_000;
+
+/// The polling interval while the clock issues no timestamps, since no waker signals the end of
+/// that.
+const LOOK_AGAIN_NS: Nanos = 10_000_000;
+
+/// Larger appends are split into several records: the log's limit is 64 MiB.
+const RECORD_BYTES: usize = 16 << 20;
+
+impl Replication {
+    /// Drives worker reports, timers, elections, the log, apply and links, until no work is left or
+    /// `budget_ns` is used.
+    pub fn poll(&mut self, budget_ns: Nanos) -> Result<Effects> {
+        let mut effects = self.turn(budget_ns)?;
+        effects.sleep_ns = self.sleep_ns();
+        effects.out = self.outgoing();
+        Ok(effects)
+    }
+
+    /// Like `poll`, but leaves `out` and `sleep_ns` unset, for a caller that will add more work
+    /// before it needs them.
+    pub fn turn(&mut self, budget_ns: Nanos) -> Result<Effects> {
+        if let Some(error) = &self.failed {
+            return Err(error.clone());
+        }
+        if self.is_at_rest() {
+            return Ok(Effects::default());
+        }
+        let moved = match self.drive(budget_ns) {
+            Ok(moved) => moved,
+            Err(error) => {
+                self.failed = Some(error.clone());
+                return Err(error);
+            }
+        };
+        let mut effects = std::mem::take(&mut self.pending);
+        self.received_bytes = 0;
+        effects.moved = moved || !effects.received.is_empty();
+        Ok(effects)
+    }
+
+    /// Whether there is no work: no wakeup, no pending output and no due timer. This is the case in
+    /// a turn of only reads.
+    fn is_at_rest(&self) -> bool {
+        let has_more = self.has_more || self.machine.has_ready() || self.pending.has_any();
+        let due = self.machine.next_tick().min(self.next_release);
+        let due = due.min(self.watch.next_look()).min(self.syncs.next_look());
+        !has_more
+            && !self.runtime.has_rung()
+            && self.stamps.is_settled()
+            && self.clock.monotonic_ns() < due
+    }
+
+    /// Peers and streams with bytes for `take_out`.
+    pub fn outgoing(&mut self) -> Vec<(NodeId, u8)> {
+        if self.links.is_empty() {
+            return Vec::new();
+        }
+        let is_covered = self.stamps.present(&*self.clock).is_some();
+        let (now, due) = (self.clock.monotonic_ns(), &self.reports_due);
+        let peers = self.stamps.peers();
+        let waiting = |link: &Link| {
+            let peer = link.peer();
+            let has_life = link.has_beats() || due.get(&peer).is_some_and(|at| *at <= now);
+            let is_acquainted = peers.is_acquainted(peer);
+            let has_out = [STREAM_CONTROL, STREAM_BULK].map(|stream| {
+                let has_life = has_life && stream == STREAM_CONTROL;
+                let has_rest =
+                    if is_covered { link.has_out(stream) } else { link.has_beside(stream) };
+                (has_life || (is_acquainted && has_rest)).then_some((peer, stream))
+            });
+            has_out.into_iter().flatten()
+        };
+        self.links.values().flat_map(waiting).collect()
+    }
+
+    /// Whether there was anything to do.
+    fn drive(&mut self, budget_ns: Nanos) -> Result<bool> {
+        let start = self.clock.monotonic_ns();
+        self.runtime.hush();
+        let mut moved = false;
+        self.has_more = loop {
+            let now = self.clock.monotonic_ns();
+            moved |= self.take_reports(now)?;
+            // Before the clock, whose bound depends on the sync latency.
+            self.mind_syncs(now);
+            moved |= self.take_durable(now)?;
+            moved |= self.take_clock_news(now);
+            self.tell_time();
+            moved |= self.watch_space(now);
+            let took = self.stamps.is_settled() && self.take_ready(now)?;
+            moved |= took;
+            let more = took && (self.machine.has_ready() || self.runtime.has_rung());
+            let is_over = now.saturating_sub(start) >= budget_ns;
+            if !more || is_over || mutant!("second_poll_has_work") {
+                break more;
+            }
+        };
+        moved |= self.release(start)?;
+        self.prepare_segment();
+        Ok(moved)
+    }
+
+    /// Lets the log's next segment be made before it is needed.
+    fn prepare_segment(&self) {
+        if self.log.asks_for_segment() {
+            let log = Arc::clone(&self.log);
+            self.runtime.submit(Pool::Background, Box::new(move || log.prepare_segment()));
+        }
+    }
+
+    fn take_reports(&mut self, now: Nanos) -> Result<bool> {
+        let mut moved = false;
+        for report in self.reports.take() {
+            moved = true;
+            match report {
+                Report::Applied { gid, mark } if self.marks.contains_key(&gid) => {
+                    self.applied(now, gid, mark);
+                }
+                Report::Applied { .. } => {} // The replica is being purged.
+                Report::Snapshot(report) => self.on_snapshot_report(now, report)?,
+                Report::Failed(error) => return Err(error),
+            }
+        }
+        Ok(moved)
+    }
+
+    /// Passes the log's durable position to the machine and the clock.
+    fn take_durable(&mut self, now: Nanos) -> Result<bool> {
+        let mut moved = !self.log_moved.take().is_empty();
+        if let Some(cause) = self.log.poisoned() {
+            return Err(phantom_log::Error::Poisoned { cause }.into());
+        }
+        let durable = self.log.durable();
+        self.machine.durable(now, durable);
+        if let Some(bound) = self.stamps.look(&*self.clock, durable) {
+            let bytes = encode_bound(bound);
+            let record = Record::Node { slot: node_slot::HLC_BOUND, bytes: &bytes };
+            let end = self.log.push(&[record])?;
+            self.stamps.extended(bound, end);
+            moved = true;
+        }
+        Ok(moved)
+    }
+
+    /// Forwards clock events. A node whose clock must wait steps down in all groups.
+    fn take_clock_news(&mut self, now: Nanos) -> bool {
+        let all = self.stamps.take_news();
+        let moved = !all.is_empty();
+        for news in all {
+            if matches!(news, ClockNews::Waits { .. }) {
+                let gids: Vec<GroupId> = self.machine.groups().collect();
+                for gid in gids {
+                    // Refused where it does not lead.
+                    let _ = self.machine.step_down(now, gid);
+                }
+            }
+            // Report at once whether this node accepts messages.
+            self.reports_due.values_mut().for_each(|at| *at = 0);
+            self.pending.clock.push(news);
+        }
+        moved
+    }
+
+    /// Carries out one `Ready`; returns whether it had any work. Timers run even while a slow disk
+    /// keeps the clock from issuing timestamps, but no read-index round starts.
+    pub(super) fn take_ready(&mut self, now: Nanos) -> Result<bool> {
+        let stamp = self.stamps.tick(&*self.clock);
+        self.machine.tick(now);
+        let view = LogView::new(&self.log);
+        let ready = self.machine.ready(now, stamp, &view);
+        view.finish()?;
+        if ready.is_empty() {
+            return Ok(false);
+        }
+        let Ready { records, messages, committed, done, barriers, events } = ready;
+        if !records.is_empty() {
+            let end = self.push_records(&records)?;
+            self.watch.pushed(end);
+            self.machine.pushed(end);
+        }
+        for (peer, mut parcel) in messages {
+            if let Parcel::Group(Message { body: Body::TooFarBehind { released }, .. }) =
+                &mut parcel
+                && self.announced(peer) & MEMBERS == 0
+            {
+                released.term = Term(0);
+            }
+            if let Some(link) = self.links.get_mut(&peer) {
+                link.send_parcel(&parcel);
+            }
+        }
+        for range in committed {
+            self.apply(now, range)?;
+        }
+        self.pending.done.extend(done);
+        self.pending.barriers.extend(barriers);
+        if events.iter().any(|it| matches!(it, Event::MembersChanged { gid: GroupId::SYSTEM, .. }))
+        {
+            self.follow_voters();
+        }
+        self.pending.events.extend(events);
+        Ok(true)
+    }
+
+    /// Applies what was committed, at once if it can be, or has it applied.
+    fn apply(&mut self, now: Nanos, range: Committed) -> Result<()> {
+        let Committed { gid, first, .. } = range;
+        let stands = self.applied_index(gid);
+        let is_next = stands.next() == first && self.runtime.does_at_once();
+        let mark = if is_next { self.applier.try_apply(range)? } else { None };
+        match mark {
+            Some(mark) => self.applied(now, gid, mark),
+            None => self.applier.submit(range),
+        }
+        Ok(())
+    }
+
+    fn applied(&mut self, now: Nanos, gid: GroupId, mark: Mark) {
+        self.marks.insert(gid, mark);
+        self.machine.applied(now, gid, mark.index);
+        if self.engine.has_frozen() {
+            self.engine_worker.ring();
+        }
+    }
+
+    /// Pushes records in the machine's order: a term and a commit index must precede their entries.
+    fn push_records(&self, records: &[LogRecord]) -> Result<Lsn> {
+        if records.iter().any(is_of_membership) {
+            mark_membership(&self.log, &self.formation)?;
+        }
+        let encoded: Vec<_> = records.iter().flat_map(encode_record).collect();
+        let queue: Vec<_> = encoded.iter().map(Encoded::as_record).collect();
+        Ok(self.log.push(&queue)?)
+    }
+
+    /// Releases the entries that all members hold and that are flushed to tables. If the log is
+    /// over its size limit, entries are released even though a member lacks them, so that the
+    /// member needs a snapshot. Returns whether a check was due.
+    fn release(&mut self, now: Nanos) -> Result<bool> {
+        if now < self.next_release {
+            return Ok(false);
+        }
+        self.next_release = now + RELEASE_EVERY_NS;
+        if self.reclaim_at.is_some_and(|at| at <= self.log.durable()) {
+            // Reclaim for the previous check's releases: the new ones are not durable yet.
+            self.reclaim_at = None;
+            let engine = self.engine.clone();
+            // What fails here poisons the log, and the next look at it says so.
+            self.runtime.submit(Pool::Background, Box::new(move || drop(reclaim(&engine))));
+        }
+        // Without the entries behind it, a large snapshot would be outdated when it ends.
+        let is_held = self.has_running_snapshot(now) && !self.disk().is_short();
+        let too_long = self.log.bytes() > self.log_bytes_max && !is_held;
+        if too_long {
+            self.engine.freeze();
+            self.engine_worker.ring();
+        }
+        let gids: Vec<GroupId> = self.marks.keys().copied().collect();
+        for gid in gids {
+            let stream = Stream(gid.0);
+            let mut flushed = LogIndex(self.engine.flushed_position(gid.0));
+            if mutant!("released_above_the_flushed_position") {
+                flushed = self.marks.get(&gid).map_or(flushed, |mark| mark.index);
+            }
+            let all_have = self.machine.all_have(gid).expect("a group of this node");
+            let upto = if too_long { flushed } else { flushed.min(all_have) };
+            // Tables may hold what the worker has not reported yet.
+            let upto = upto.min(self.marks.get(&gid).map_or(upto, |mark| mark.index));
+            let first = self.log.bounds(stream).first;
+            let is_many = upto.0 + 1 >= first + self.release_entries;
+            if !is_many && !self.log.leaves_segment(stream, upto.0) {
+                continue;
+            }
+            if let Some(index) = self.engine.release(stream, gid.0, upto.0)? {
+                assert!(index <= flushed.0, "{gid}: {index} released, {flushed} flushed");
+                self.machine.released(gid, LogIndex(index));
+                // A segment stays until the records that release it are durable.
+                self.reclaim_at = Some(self.log.end());
+            }
+        }
+        Ok(true)
+    }
+
+    /// How long `poll` will have no work, unless a worker or a command brings some.
+    pub fn sleep_ns(&mut self) -> Nanos {
+        if !self.stamps.is_settled() {
+            // Whatever the machine has waits for the clock.
+            return LOOK_AGAIN_NS;
+        }
+        let has_more = self.has_more || self.machine.has_ready();
+        if has_more && !mutant!("second_poll_has_work") {
+            return 0;
+        }
+        let now = self.clock.monotonic_ns();
+        // One that is due waits for its link, which takes it when it can.
+        let reports = self.reports_due.values().filter(|at| **at > now);
+        let report = reports.min().copied().unwrap_or(Nanos::MAX);
+        let next = self.machine.next_tick().min(self.next_release).min(self.watch.next_look());
+        let left = next.min(report).saturating_sub(now);
+        let is_covered = self.stamps.present(&*self.clock).is_some();
+        if is_covered { left } else { left.min(LOOK_AGAIN_NS) }
+    }
+}
+
+/// Reclaims log segments. Slots that alone pin a segment are rewritten, and it is removed once they
+/// are durable.
+fn reclaim(engine: &Engine) -> phantom_lsm::Result<()> {
+    while engine.reclaim()?.moved > 0 {
+        engine.log().commit(engine.log().end(), Level::Durable)?;
+    }
+    Ok(())
+}
+
+/// Whether older releases could not read a record.
+fn is_of_membership(record: &LogRecord) -> bool {
+    match record {
+        LogRecord::Append { entries, .. } => {
+            entries.iter().any(|entry| entry.data.first() == Some(&MEMBERS_KIND))
+        }
+        LogRecord::Installing { .. } | LogRecord::Installed { .. } => true,
+        LogRecord::State { .. } | LogRecord::Support(_) => false,
+    }
+}
+
+/// A record of the machine in the log's terms.
+enum Encoded<'a> {
+    Support(Vec<u8>),
+    State(Stream, Vec<u8>),
+    Append(Stream, LogIndex, Vec<Entry<'a>>),
+    Release(Stream, Position),
+    Installing(Stream, bool),
+}
+
+impl Encoded<'_> {
+    fn as_record(&self) -> Record<'_> {
+        match self {
+            Self::Support(bytes) => Record::Node { slot: node_slot::SUPPORT, bytes },
+            Self::State(stream, bytes) => {
+                Record::State { stream: *stream, slot: group_slot::HARD_STATE, bytes }
+            }
+            Self::Append(stream, first, entries) => {
+                Record::Append { stream: *stream, first: first.0, entries }
+            }
+            Self::Release(stream, at) => {
+                Record::Release { stream: *stream, index: at.index.0, term: at.term.0 }
+            }
+            Self::Installing(stream, is_installing) => {
+                let bytes = if *is_installing { &[1] } else { &[0] };
+                Record::State { stream: *stream, slot: group_slot::INSTALLING, bytes }
+            }
+        }
+    }
+}
+
+/// One record of the machine; entries over `RECORD_BYTES` become several.
+fn encode_record<'a>(record: &'a LogRecord) -> Vec<Encoded<'a>> {
+    match record {
+        LogRecord::Support(state) => vec![Encoded::Support(encode_support(state))],
+        LogRecord::State { gid, state } => {
+            vec![Encoded::State(Stream(gid.0), encode_hard_state(state))]
+        }
+        LogRecord::Installing { gid } => vec![Encoded::Installing(Stream(gid.0), true)],
+        LogRecord::Installed { gid, at, truncates } => {
+            let stream = Stream(gid.0);
+            let truncation = truncates.then(|| Encoded::Append(stream, at.index, Vec::new()));
+            let end = [Encoded::Release(stream, *at), Encoded::Installing(stream, false)];
+            truncation.into_iter().chain(end).collect()
+        }
+        LogRecord::Append { gid, entries } => {
+            let mut parts = Vec::new();
+            let mut rest = entries.as_slice();
+            while let Some(head) = rest.first() {
+                let mut bytes = 0;
+                let fits = rest.iter().take_while(|entry| {
+                    bytes += entry.data.len();
+                    bytes <= RECORD_BYTES
+                });
+                let (part, after) = rest.split_at(fits.count().max(1));
+                let entry = |e: &'a phantom_raft::Entry| Entry::shared(e.term.0, &e.data);
+                let list = part.iter().map(entry).collect();
+                parts.push(Encoded::Append(Stream(gid.0), head.index, list));
+                rest = after;
+            }
+            parts
+        }
+    }
+}

@@ -1,0 +1,284 @@
+//! Monitors the disk's free space, and restricts writes and leadership when it is low.
+//!
+//! Part of the disk is a *reserve* for flushes, compactions, terms and votes. A worker measures
+//! free space four times a second and whenever the log has grown by a fraction of the reserve; no
+//! write waits for it. Below the reserve (`Short`), only entries that free space are proposed, and
+//! other nodes are notified. Below half of it (`Scarce`) nothing is proposed, and below a quarter
+//! (`None`) leaders' entries are not stored either. Leaving a level takes an extra eighth of the
+//! reserve, so that one temporary file cannot make the level flap.
+//!
+//! A full node transfers the leadership of its groups, once proposals in flight are answered and a
+//! member with enough space has caught up. If it is elected again, it keeps leading for a while.
+
+use std::io;
+use std::sync::Arc;
+
+use phantom_base::{GroupId, Lsn, Map, Nanos, mark};
+use phantom_lsm::disk_reserve;
+use phantom_raft::FreeSpace;
+use phantom_runtime::{Mailbox, Pool, Runtime};
+use phantom_vfs::{Space, Vfs};
+
+use super::Replication;
+use crate::features::REMOVALS;
+
+/// The interval between measurements.
+const LOOK_EVERY_NS: Nanos = 250_000_000;
+/// Free space is measured early once the log has grown by this fraction of the reserve.
+const LOOK_PART: u64 = 64;
+/// Under this part of the reserve not even deletes are proposed.
+const SCARCE_PART: u64 = 2;
+/// Under this part of the reserve no entry is taken.
+const NONE_PART: u64 = 4;
+/// The extra fraction of the reserve that must be free to leave a level.
+const MARGIN_PART: u64 = 8;
+/// How long writes wait for a leadership to be handed over before they are refused.
+const LEAVE_NS: Nanos = 2_000_000_000;
+/// How long a leadership that was given up and came back is kept.
+const KEEP_NS: Nanos = 10_000_000_000;
+
+/// The disk's last measured state; sizes in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskReport {
+    /// The free space level.
+    pub free_space: FreeSpace,
+    /// The free space.
+    pub free: u64,
+    /// The disk's size.
+    pub total: u64,
+    /// The space reserved for the node itself.
+    pub reserve: u64,
+}
+
+impl DiskReport {
+    /// Whether free space is below the reserve.
+    pub fn is_short(&self) -> bool {
+        self.free_space != FreeSpace::Enough
+    }
+
+    /// The report after a measurement.
+    fn after(&self, space: Space, said: Option<u64>) -> Self {
+        let Space { free, total } = space;
+        let reserve = disk_reserve(said, total);
+        let margin = |is_in: bool| if is_in { reserve / MARGIN_PART } else { 0 };
+        let free_space = if free < reserve / NONE_PART + margin(self.free_space == FreeSpace::None)
+        {
+            FreeSpace::None
+        } else if free < reserve / SCARCE_PART + margin(self.free_space <= FreeSpace::Scarce) {
+            FreeSpace::Scarce
+        } else if free < reserve + margin(self.is_short()) {
+            FreeSpace::Short
+        } else {
+            FreeSpace::Enough
+        };
+        Self { free_space, free, total, reserve }
+    }
+}
+
+/// A group that this node should no longer lead.
+#[derive(Clone, Copy, Debug, Default)]
+struct Leaving {
+    /// Since when a transfer target has existed.
+    since: Option<Nanos>,
+    /// No new transfer starts before this time.
+    kept_until: Nanos,
+}
+
+/// Watches one disk.
+pub(super) struct SpaceWatch {
+    fs: Arc<dyn Vfs>,
+    said: Option<u64>,
+    report: DiskReport,
+    looks: Mailbox<io::Result<Space>>,
+    is_looking: bool,
+    next_look: Nanos,
+    /// The log's end at the last measurement, and now.
+    looked_at: Lsn,
+    log_end: Lsn,
+    leaving: Map<GroupId, Leaving>,
+}
+
+impl SpaceWatch {
+    /// Takes the first measurement. `said` overrides the reserve derived from the disk's size.
+    pub fn open(fs: Arc<dyn Vfs>, said: Option<u64>, runtime: &Runtime) -> io::Result<Self> {
+        let unknown = DiskReport { free_space: FreeSpace::Enough, free: 0, total: 0, reserve: 0 };
+        let report = unknown.after(fs.space()?, said);
+        Ok(Self {
+            fs,
+            said,
+            report,
+            looks: runtime.mailbox(),
+            is_looking: false,
+            next_look: 0,
+            looked_at: Lsn(0),
+            log_end: Lsn(0),
+            leaving: Map::new(),
+        })
+    }
+
+    pub fn report(&self) -> DiskReport {
+        self.report
+    }
+
+    /// When to measure next; never while a measurement is running.
+    pub fn next_look(&self) -> Nanos {
+        if self.is_looking { Nanos::MAX } else { self.next_look }
+    }
+
+    /// Records the log's new end.
+    pub fn pushed(&mut self, end: Lsn) {
+        self.log_end = self.log_end.max(end);
+    }
+
+    /// Takes a measurement's result and starts the next if it is due; returns whether it did
+    /// either.
+    fn look(&mut self, now: Nanos, runtime: &Runtime) -> bool {
+        let mut moved = false;
+        for space in self.looks.take() {
+            moved = true;
+            self.is_looking = false;
+            match space {
+                Ok(space) => self.report = self.report.after(space, self.said),
+                // Keep the last report: a disk that fails here will soon fail in other ways.
+                Err(_) => mark!("disk_did_not_tell_its_space"),
+            }
+        }
+        let grown = self.log_end.0.saturating_sub(self.looked_at.0);
+        let is_due = now >= self.next_look || grown > self.report.reserve / LOOK_PART;
+        if is_due && !self.is_looking {
+            self.is_looking = true;
+            self.next_look = now + LOOK_EVERY_NS;
+            self.looked_at = self.log_end;
+            let (fs, looks) = (Arc::clone(&self.fs), self.looks.clone());
+            runtime.submit(Pool::Background, Box::new(move || looks.post(fs.space())));
+            moved = true;
+        }
+        moved
+    }
+}
+
+impl Replication {
+    /// What is known of the node's disk.
+    pub fn disk(&self) -> DiskReport {
+        self.watch.report()
+    }
+
+    /// Whether this node's disk is full and it is about to transfer the group's leadership, or may
+    /// do so once the members report their free space. A refused write can then be retried on the
+    /// new leader.
+    pub fn is_leaving(&mut self, gid: GroupId) -> bool {
+        let now = self.clock.monotonic_ns();
+        let leaving = self.watch.leaving.get(&gid).copied().unwrap_or_default();
+        let in_time = leaving.since.is_none_or(|since| now < since + LEAVE_NS);
+        let has_transfer_target =
+            in_time && now >= leaving.kept_until && self.machine.has_transfer_target(now, gid);
+        self.disk().is_short() && (has_transfer_target || self.machine.awaits_space(now, gid))
+    }
+
+    /// Measures free space if due and acts on it; returns whether there was any work.
+    pub(super) fn watch_space(&mut self, now: Nanos) -> bool {
+        let before = self.disk().free_space;
+        let moved = self.watch.look(now, &self.runtime);
+        if self.disk().free_space != before {
+            self.space_changed();
+        }
+        if self.disk().is_short() {
+            self.hand_over(now);
+        }
+        moved
+    }
+
+    /// Publishes a new free space level. On a full disk it also flushes, so that log entries can be
+    /// released.
+    pub(super) fn space_changed(&mut self) {
+        let report = self.disk();
+        self.report_space();
+        self.pending.disk = Some(report);
+        if report.is_short() {
+            self.flush();
+        } else {
+            self.watch.leaving.clear();
+        }
+    }
+
+    /// Passes the level to the Raft machine. `Short` counts as `Scarce` while some member's release
+    /// cannot distinguish them.
+    pub(super) fn report_space(&mut self) {
+        self.machine.set_space(match self.disk().free_space {
+            FreeSpace::Short if self.named_by_all() & REMOVALS == 0 => FreeSpace::Scarce,
+            free_space => free_space,
+        });
+    }
+
+    /// Starts a flush of the memtable, however little it holds.
+    pub fn flush(&self) {
+        self.engine.freeze();
+        self.engine_worker.ring();
+    }
+
+    fn hand_over(&mut self, now: Nanos) {
+        let gids: Vec<GroupId> = self.machine.groups().collect();
+        for gid in gids {
+            let has_transfer_target = self.machine.has_transfer_target(now, gid);
+            let leaving = self.watch.leaving.entry(gid).or_default();
+            if !has_transfer_target {
+                leaving.since = None;
+                continue;
+            }
+            leaving.since.get_or_insert(now);
+            if now >= leaving.kept_until && self.machine.may_hand_over(now, gid) {
+                *leaving = Leaving { since: None, kept_until: now + KEEP_NS };
+                mark!("full_leader_handed_over");
+                let led = self.machine.leave(now, gid);
+                assert_eq!(led, Ok(()), "{gid}: only a leader has a transfer target");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_state_ends_with_more_space_than_it_began_with() {
+        const MIB: u64 = 1 << 20;
+        let mut report =
+            DiskReport { free_space: FreeSpace::Enough, free: 0, total: 0, reserve: 0 };
+        // 700 MiB: the reserve is 256 MiB, a quarter of it 64, an eighth 32.
+        let steps = [
+            (300, FreeSpace::Enough),
+            (256, FreeSpace::Enough),
+            (255, FreeSpace::Short),
+            (287, FreeSpace::Short),
+            (288, FreeSpace::Enough),
+            (128, FreeSpace::Short),
+            (127, FreeSpace::Scarce),
+            (159, FreeSpace::Scarce),
+            (160, FreeSpace::Short),
+            (64, FreeSpace::Scarce),
+            (63, FreeSpace::None),
+            (95, FreeSpace::None),
+            (96, FreeSpace::Scarce),
+            (10, FreeSpace::None),
+            (287, FreeSpace::Short),
+            (10, FreeSpace::None),
+            (288, FreeSpace::Enough),
+        ];
+        for (free, free_space) in steps {
+            let space = Space { free: free * MIB, total: 700 * MIB };
+            report = report.after(space, None);
+            assert_eq!(
+                (report.free_space, report.reserve),
+                (free_space, 256 * MIB),
+                "{free} MiB are free"
+            );
+        }
+        let space = Space { free: 5, total: 700 * MIB };
+        assert_eq!(
+            report.after(space, Some(0)).free_space,
+            FreeSpace::Enough,
+            "no reserve was wanted"
+        );
+    }
+}

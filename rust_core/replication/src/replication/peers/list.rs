@@ -1,0 +1,156 @@
+//! The core's copy of the list of nodes, which decides whom this node may link to.
+//!
+//! The control plane owns the list (`phantomdb/cluster/nodes.py`), and passes on each committed
+//! version. The newest one is kept in a slot of the log. A directory without that slot has never
+//! seen a change, so its formation is the list.
+//!
+//! ```text
+//! peers   CBOR [version, [[node, name, features]..], the control plane's record]
+//! ```
+
+use minicbor::{Decoder, Encoder};
+use phantom_base::NodeId;
+use phantom_log::{Log, Record};
+
+use crate::frame::Route;
+use crate::link::Link;
+use crate::replication::Replication;
+use crate::replication::clock::Voters;
+use crate::replication::error::{Error, Result};
+use crate::replication::formation::{Formation, mark_membership, node_slot};
+
+/// A node that has not been removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Peer {
+    /// Its id.
+    pub node: NodeId,
+    /// Its name, for messages.
+    pub name: String,
+    /// The features that it is known to have, even if it was never linked to this node.
+    pub features: u64,
+}
+
+/// One version of the list of nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Peers {
+    /// Later lists have greater versions. The founding list has 0.
+    pub version: u64,
+    /// All nodes, including this one unless it was removed.
+    pub nodes: Vec<Peer>,
+    /// The whole list as the control plane encodes it; empty for a list that is not stored.
+    pub record: Vec<u8>,
+}
+
+impl Peers {
+    /// Decodes a list.
+    ///
+    /// # Errors
+    /// For bytes of another shape.
+    pub fn decode(bytes: &[u8]) -> std::result::Result<Self, minicbor::decode::Error> {
+        let mut input = Decoder::new(bytes);
+        input.array()?;
+        let version = input.u64()?;
+        let nodes: Vec<(u32, String, u64)> = input.decode()?;
+        let peer = |(node, name, features)| Peer { node: NodeId(node), name, features };
+        let nodes = nodes.into_iter().map(peer).collect();
+        Ok(Self { version, nodes, record: input.bytes()?.to_vec() })
+    }
+
+    pub(in crate::replication) fn encode(&self) -> Vec<u8> {
+        let nodes: Vec<_> =
+            self.nodes.iter().map(|it| (it.node.0, &it.name, it.features)).collect();
+        let mut bytes = Vec::new();
+        Encoder::new(&mut bytes)
+            .array(3)
+            .and_then(|out| out.u64(self.version)?.encode(nodes)?.bytes(&self.record))
+            .expect("a Vec takes every write");
+        bytes
+    }
+
+    /// Reads the stored list, or derives the founding list from the formation.
+    pub(in crate::replication) fn read(log: &Log, formation: &Formation) -> Result<Self> {
+        if let Some(bytes) = log.node_state(node_slot::PEERS) {
+            return Self::decode(&bytes).map_err(|_| Error::Damaged("the list of nodes".into()));
+        }
+        let members = formation.members.iter();
+        let nodes = members.map(|it| Peer { node: it.node, name: it.name.clone(), features: 0 });
+        Ok(Self { nodes: nodes.collect(), ..Self::default() })
+    }
+
+    fn has(&self, node: NodeId) -> bool {
+        self.nodes.iter().any(|it| it.node == node)
+    }
+}
+
+impl Replication {
+    /// The current list of nodes.
+    pub fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// The nodes that have not been removed, including this one.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<'_> {
+        self.peers.nodes.iter().map(|it| it.node)
+    }
+
+    /// A node's name; `?` for one that was removed.
+    pub fn name_of(&self, node: NodeId) -> &str {
+        self.peers.nodes.iter().find(|it| it.node == node).map_or("?", |it| &it.name)
+    }
+
+    /// Adopts a list unless it is no newer than the current one; it becomes durable with the next
+    /// sync. Nodes that it lacks are disconnected, and cannot be linked again.
+    ///
+    /// # Errors
+    /// A fatal error of the log.
+    pub fn set_peers(&mut self, peers: Peers) -> Result<()> {
+        if peers.version <= self.peers.version {
+            return Ok(());
+        }
+        mark_membership(&self.log, &self.formation)?;
+        self.log.push(&[Record::Node { slot: node_slot::PEERS, bytes: &peers.encode() }])?;
+        let gone: Vec<_> = self.links.keys().copied().filter(|it| !peers.has(*it)).collect();
+        for peer in gone {
+            self.disconnected(peer);
+            self.links.remove(&peer);
+            self.features.remove(&peer);
+            self.stamps.peers().forget(peer);
+        }
+        self.peers = peers;
+        self.add_links();
+        self.follow_voters();
+        self.report_space();
+        Ok(())
+    }
+
+    /// Makes a link, not yet connected, for each listed node that has none.
+    pub(in crate::replication) fn add_links(&mut self) {
+        let (cluster, from) = (self.formation.frame_cluster(), self.formation.node);
+        for to in self.peers.nodes.iter().map(|it| it.node).filter(|it| *it != from) {
+            let route = Route { cluster, from, to, incarnation: self.incarnation };
+            self.links.entry(to).or_insert_with(|| Link::new(route, self.queue_bytes_max));
+        }
+    }
+
+    /// Has the clock take its majorities over the voters of the system group. Removed nodes do not
+    /// count: a node that was away learns of their successors only once its clock is accepted.
+    pub(in crate::replication) fn follow_voters(&mut self) {
+        let voters = self.voters(phantom_base::GroupId::SYSTEM).into_iter();
+        let voters = Voters::of(self.formation.node, voters.filter(|it| self.peers.has(*it)));
+        self.stamps.peers().set_voters(voters);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_comes_back_and_cut_bytes_are_refused() {
+        let peer = |n| Peer { node: NodeId(n), name: format!("n{n}"), features: 7 };
+        let peers = Peers { version: 3, nodes: vec![peer(1), peer(40)], record: vec![1, 2] };
+        let bytes = peers.encode();
+        assert_eq!(Peers::decode(&bytes).unwrap(), peers);
+        assert!((0..bytes.len()).all(|cut| Peers::decode(&bytes[..cut]).is_err()));
+    }
+}

@@ -1,0 +1,189 @@
+//! Peer links: bytes in and out, and the messages of the layers above Raft.
+
+mod features;
+mod list;
+
+use phantom_base::{Nanos, NodeId};
+use phantom_raft::{Body, Message, Parcel};
+
+pub use features::{Features, read_features, refuse_unnamed};
+pub use list::{Peer, Peers};
+
+use super::Replication;
+use super::clock::ClockReport;
+use crate::entry::{MalformedEntry, check_entry};
+use crate::features::SUMS;
+use crate::frame::{BadFrame, Frame, Section};
+use crate::link::{Inbound, Link, QueueFull, STREAM_CONTROL};
+
+/// A message of a peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Received {
+    /// Who sent it.
+    pub from: NodeId,
+    /// Requests, replies or control.
+    pub section: Section,
+    /// The message.
+    pub bytes: Vec<u8>,
+}
+
+/// Checks entries before they are logged. A malformed entry in the log would stop this node at
+/// every start.
+fn check_entries(parcel: &Parcel) -> Result<(), MalformedEntry> {
+    match parcel {
+        Parcel::Group(Message { body: Body::Append { entries, .. }, .. }) => {
+            entries.iter().try_for_each(|entry| check_entry(&entry.data))
+        }
+        _ => Ok(()),
+    }
+}
+
+impl Replication {
+    /// Reports a new link to `peer`, with the `incarnation` and `features` from its handshake. It
+    /// replaces any older link, whose queued data is dropped.
+    pub fn connected(
+        &mut self,
+        peer: NodeId,
+        incarnation: u32,
+        features: u64,
+    ) -> Result<(), BadFrame> {
+        self.links.get_mut(&peer).ok_or(BadFrame::NoLink(peer))?.connect(incarnation);
+        self.note_features(peer, features);
+        self.machine.set_reads_sums(peer, features & SUMS != 0);
+        self.machine.connected(peer);
+        self.stamps.peers().connected(peer, incarnation);
+        // At once, and before anything with a stamp.
+        self.reports_due.insert(peer, 0);
+        Ok(())
+    }
+
+    /// Reports that the link to `peer` is down. Its received but untaken messages are dropped,
+    /// because their flow ids mean nothing on the next link.
+    pub fn disconnected(&mut self, peer: NodeId) {
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.disconnect();
+            self.machine.connected(peer);
+            self.stamps.peers().disconnected(peer);
+            self.reports_due.remove(&peer);
+            self.pending.received.retain(|received| received.from != peer);
+        }
+    }
+
+    /// Consumes a peer's bytes, and returns how many. Fewer than given means that
+    /// `Effects::received` is full: offer the rest after the next `poll`. An error closes the link.
+    pub fn feed(&mut self, peer: NodeId, stream: u8, bytes: &[u8]) -> Result<usize, BadFrame> {
+        if self.received_bytes >= self.queue_bytes_max {
+            return Ok(0);
+        }
+        let fed = self.take_frames(peer, stream, bytes);
+        if fed.is_err() {
+            self.disconnected(peer);
+        }
+        fed.map(|()| bytes.len())
+    }
+
+    fn take_frames(&mut self, peer: NodeId, stream: u8, bytes: &[u8]) -> Result<(), BadFrame> {
+        self.link(peer)?.feed(stream, bytes)?;
+        let now = self.clock.monotonic_ns();
+        while let Some(frame) = self.link(peer)?.next_frame(stream, now)? {
+            self.take_frame(peer, stream, &frame)?;
+        }
+        Ok(())
+    }
+
+    fn take_frame(&mut self, peer: NodeId, stream: u8, frame: &Frame) -> Result<(), BadFrame> {
+        let clocks = self.link(peer)?.contents(stream, frame, Section::Clock);
+        let reports = clocks.map(ClockReport::decode).collect::<Result<Vec<_>, _>>()?;
+        for report in reports {
+            self.follow_voters();
+            // Handle reports first: one may explain why the frame's timestamp is so far ahead.
+            self.stamps.hear(peer, report, &*self.clock);
+            self.machine.set_network(self.stamps.network());
+            if self.stamps.peers().is_asking(peer) {
+                self.reports_due.insert(peer, 0);
+            }
+        }
+        // Merge the sender's clock before acting on any message, so that no path can skip it.
+        self.stamps.merge(frame.hlc, &*self.clock)?;
+        self.tell_time();
+        let now = self.clock.monotonic_ns();
+        for inbound in self.link(peer)?.open_frame(stream, frame)? {
+            match inbound {
+                Inbound::Parcel(parcel) if self.stamps.is_settled() => {
+                    check_entries(&parcel)?;
+                    self.machine.step(now, peer, parcel)?;
+                }
+                Inbound::Parcel(_) => phantom_base::mark!("parcel_dropped_before_hlc_bound"),
+                Inbound::Payload(section, bytes) => {
+                    self.received_bytes += bytes.len();
+                    self.pending.received.push(Received { from: peer, section, bytes });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn link(&mut self, peer: NodeId) -> Result<&mut Link, BadFrame> {
+        self.links.get_mut(&peer).ok_or(BadFrame::NoLink(peer))
+    }
+
+    /// Takes frames for a peer, at most `limit` bytes but at least one frame; `None` if there are
+    /// none.
+    ///
+    /// While the clock's bound is not durable, only liveness messages and those that need no
+    /// timestamp are sent. Until the peer knows the clock offset and is settled, only liveness
+    /// messages are sent, because it would close the link or drop the rest.
+    pub fn take_out(&mut self, peer: NodeId, stream: u8, limit: usize) -> Option<Vec<u8>> {
+        let stamp = self.stamps.present(&*self.clock);
+        let is_acquainted = self.stamps.peers().is_acquainted(peer);
+        let shown = stamp.filter(|_| is_acquainted).unwrap_or_default();
+        let clock = (stream == STREAM_CONTROL).then(|| self.due_report(peer)).flatten();
+        let link = self.links.get_mut(&peer)?;
+        let mut out = Vec::new();
+        if stream == STREAM_CONTROL {
+            link.take_beats(&mut out, clock, shown);
+        }
+        match stamp {
+            _ if !is_acquainted => {}
+            Some(stamp) => link.take_out(&mut out, stream, limit, stamp),
+            None => link.take_beside(&mut out, stream, limit),
+        }
+        (!out.is_empty()).then_some(out)
+    }
+
+    /// The clock report for a peer, if one is due.
+    fn due_report(&mut self, peer: NodeId) -> Option<Vec<u8>> {
+        let now = self.clock.monotonic_ns();
+        let due = self.reports_due.get_mut(&peer).filter(|at| **at <= now)?;
+        *due = now + self.report_every;
+        Some(self.stamps.report(peer, &*self.clock).encode())
+    }
+
+    /// Queues a request, reply or control message; refused whole if the peer is disconnected or its
+    /// queue is full.
+    pub fn send(
+        &mut self,
+        peer: NodeId,
+        stream: u8,
+        section: Section,
+        bytes: Vec<u8>,
+    ) -> Result<(), QueueFull> {
+        let own = [Section::Requests, Section::Replies, Section::Control];
+        assert!(own.contains(&section), "{section:?} is the machine's");
+        self.links.get_mut(&peer).ok_or(QueueFull)?.send(stream, section, bytes)
+    }
+
+    /// Whether a frame has arrived from the peer within `patience`.
+    #[inline]
+    pub fn hears(&self, peer: NodeId, patience: Nanos) -> bool {
+        let now = self.clock.monotonic_ns();
+        let heard_at = self.links.get(&peer).and_then(Link::heard_at);
+        heard_at.is_some_and(|at| now.saturating_sub(at) < patience)
+    }
+
+    /// Whether the link to the peer is up.
+    #[inline]
+    pub fn is_connected(&self, peer: NodeId) -> bool {
+        self.links.get(&peer).is_some_and(Link::is_connected)
+    }
+}

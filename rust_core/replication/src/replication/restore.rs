@@ -1,0 +1,134 @@
+//! Writes a new data directory from the pages of a backup, while no node runs.
+//!
+//! The result has a replica of every group, with node 1 as its only voter, but no formation: its
+//! first start founds a cluster of one. Each log begins above index 1, so that a later replica gets
+//! a snapshot instead of an empty log.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use phantom_base::{GroupId, LogIndex, Lsn, NodeId, Term, Timestamp};
+use phantom_log::{Level, Record, Stream};
+use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, OpKind, Ops, Sight, decompress_ops};
+use phantom_mvcc::Reader;
+use phantom_mvcc::key::{RelationId, SYSTEM_SET, value_of};
+use phantom_raft::{HardState, Members};
+use phantom_vfs::Vfs;
+
+use super::clock::Bound;
+use super::error::{Error, Result};
+use super::formation::{NoClock, encode_bound, encode_hard_state, group_slot, node_slot};
+use super::groups::stored::floor_key;
+use super::workers::apply::{Mark, mark_key};
+
+/// The only member of a restored cluster.
+pub(super) const FOUNDER: NodeId = NodeId(1);
+/// The entry that the restored rows stand for.
+const INDEX: LogIndex = LogIndex(1);
+const TERM: Term = Term(1);
+
+/// A directory that is being restored.
+pub struct Restorer {
+    engine: Arc<Engine>,
+    /// The relations of the system's set that are restored.
+    kept: Vec<u32>,
+}
+
+/// A system row that a restore writes last, over the rows of the backup.
+pub struct RestoredRow {
+    /// Colocation set and number.
+    pub relation: u64,
+    /// Encoded key columns.
+    pub key: Vec<u8>,
+    /// The new row; `None` removes it.
+    pub value: Option<Vec<u8>>,
+}
+
+fn relation_of(id: u64) -> RelationId {
+    RelationId { set: (id >> 32) as u32, number: (id & u64::from(u32::MAX)) as u32 }
+}
+
+impl Restorer {
+    /// Begins in a directory without a database. `name` must be random.
+    pub fn create(fs: Arc<dyn Vfs>, dir: &Path, name: [u8; 16], kept: Vec<u32>) -> Result<Self> {
+        let engine = Engine::open(fs, dir, EngineOptions::new(name, Arc::new(NoClock)))?;
+        if engine.log().node_state(node_slot::FORMATION).is_some() {
+            return Err(Error::BadFormation("cannot be restored over"));
+        }
+        Ok(Self { engine: Arc::new(engine), kept })
+    }
+
+    /// Writes the versions of a compressed page that were committed in `after..=upto`, excluding
+    /// `after`. Each key's versions must arrive oldest first.
+    pub fn write(&self, page: &[u8], after: Timestamp, upto: Timestamp) -> Result<()> {
+        let (page, mut ops) = (decompress_ops(page)?, Batch::new());
+        for op in Ops::new(&page) {
+            let op = op?;
+            let logical = op.key.split_last_chunk::<8>().filter(|_| op.keyspace == Keyspace::DATA);
+            let Some((relation, _)) = logical.and_then(|(key, _)| RelationId::parse(key)) else {
+                return Err(Error::Damaged("a page has an operation that is no row".into()));
+            };
+            let is_kept = relation.set != SYSTEM_SET || self.kept.contains(&relation.number);
+            if is_kept && after.0 < op.timestamp() && op.timestamp() <= upto.0 {
+                match op.kind {
+                    OpKind::Put => ops.put(op.keyspace, op.key, op.value),
+                    OpKind::Delete => ops.delete(op.keyspace, op.key),
+                };
+            }
+        }
+        self.engine.apply(&[ops.bytes()], &[], Lsn(0))?;
+        Ok(self.engine.run_jobs()?)
+    }
+
+    /// The rows of a relation that have been written so far.
+    pub fn rows(&self, relation: u64) -> phantom_base::Result<Vec<Vec<u8>>> {
+        let reader = Reader::newest(Arc::clone(&self.engine), Sight::up_to(u64::MAX));
+        let relation = relation_of(relation);
+        let (mut scan, mut rows) = (reader.scan(&relation.prefix(), &relation.end())?, Vec::new());
+        while let Some(entry) = scan.next()? {
+            rows.push(entry.row.to_vec());
+        }
+        Ok(rows)
+    }
+
+    /// Writes `puts`, and makes groups 1 to `groups` durable as of `at`. The node's clock will start
+    /// above both `at` and `now`.
+    pub fn finish(
+        self,
+        groups: u64,
+        puts: &[RestoredRow],
+        at: Timestamp,
+        now: Timestamp,
+    ) -> Result<()> {
+        let mut ops = Batch::new();
+        for put in puts {
+            let key = relation_of(put.relation).key(&put.key);
+            match &put.value {
+                Some(row) => ops.put_at(Keyspace::DATA, &key, at.0, &value_of(row)),
+                None => ops.delete_at(Keyspace::DATA, &key, at.0),
+            };
+        }
+        let mark = Mark { index: INDEX, newest: at, ..Mark::default() }.encode();
+        let members = Members::founding(&[FOUNDER], &[]).encode();
+        let hard =
+            encode_hard_state(&HardState { term: TERM, commit: INDEX, ..HardState::default() });
+        let bound = encode_bound(Bound { at: at.max(now), slack_ms: 0 });
+        let mut records = vec![Record::Node { slot: node_slot::HLC_BOUND, bytes: &bound }];
+        for gid in (1..=groups).map(GroupId) {
+            ops.put(Keyspace::APPLIED, &mark_key(gid), &mark);
+            ops.put(Keyspace::APPLIED, &floor_key(gid), &at.0.to_le_bytes());
+            let stream = Stream(gid.0);
+            records.extend([
+                Record::State { stream, slot: group_slot::CONFIGURATION, bytes: &members },
+                Record::State { stream, slot: group_slot::HARD_STATE, bytes: &hard },
+                Record::Release { stream, index: INDEX.0, term: TERM.0 },
+            ]);
+        }
+        let log = self.engine.log();
+        let end = log.push(&records)?;
+        log.commit(end, Level::Durable)?;
+        let positions: Vec<_> = (1..=groups).map(|group| (group, INDEX.0)).collect();
+        self.engine.apply(&[ops.bytes()], &positions, end)?;
+        Ok(self.engine.flush()?)
+    }
+}

@@ -1,0 +1,408 @@
+//! Applies committed entries to the engine, in order and without evaluating anything.
+//!
+//! The node's own thread applies small ranges that are in memory, which saves two thread wakeups.
+//! The apply worker does the rest. Only one of the two holds entries of a given group at a time.
+//!
+//! A range is applied in chunks. Each chunk is one engine batch that includes the group's position
+//! and its *running hash*: each entry's bytes hashed with the previous hash as the seed. Replicas
+//! that applied the same entries have the same hash, so divergence shows at once. The hash is
+//! stored under the group's id in `Keyspace::APPLIED`, and so is flushed together with its
+//! position.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use phantom_base::bytes::Reader;
+use phantom_base::sync::Mutex;
+use phantom_base::{GroupId, LogIndex, Map, Term, Timestamp, mark};
+use phantom_log::Stream;
+use phantom_lsm::{Batch, Engine, Keyspace, Snapshot};
+use phantom_mvcc::intents::seen_from;
+use phantom_raft::{Committed, Members};
+use phantom_runtime::{Mailbox, Service, WorkerWaker};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::super::error::{Error, Result};
+use super::super::groups::stored::members_key;
+use super::super::snapshots;
+use crate::entry::{BatchBody, Decoded, decode_entry};
+
+/// How much of a range is applied in one engine batch, in bytes of entries.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// How much the node applies itself in one go, in bytes of entries: a tenth of a millisecond of work.
+const AT_ONCE_BYTES: usize = 32 << 10;
+
+/// Receives every applied batch in order, on the applying thread, before its proposal is answered.
+/// After a restart it receives the unflushed batches again.
+pub trait Observer: Send {
+    /// A batch is in the engine.
+    fn applied(&mut self, batch: &Applied<'_>);
+
+    /// A replica is about to be purged. No batch of it follows before `reload`.
+    fn forget(&mut self, _gid: GroupId) {}
+
+    /// The engine holds a replica's new state: a snapshot, or nothing after a drop.
+    ///
+    /// # Errors
+    /// For a state that cannot be read, which ends the node.
+    fn reload(&mut self, _replaced: &Replaced<'_>) -> phantom_base::Result<()> {
+        Ok(())
+    }
+}
+
+/// A replica whose state did not come from applied batches.
+pub struct Replaced<'a> {
+    /// The group.
+    pub gid: GroupId,
+    /// The engine that holds the state.
+    pub engine: &'a Arc<Engine>,
+    /// The state's mark.
+    pub mark: Mark,
+    /// No commit of the state is newer.
+    pub floor: Timestamp,
+}
+
+/// A batch that was applied.
+#[derive(Clone, Debug)]
+pub struct Applied<'a> {
+    /// The group.
+    pub gid: GroupId,
+    /// The entry.
+    pub index: LogIndex,
+    /// Its term.
+    pub term: Term,
+    /// The batch's writes.
+    pub batch: BatchBody<'a>,
+    /// The timestamp from which reads see the writes; `None` if the batch makes none visible.
+    pub seen_from: Option<Timestamp>,
+}
+
+/// Two observers, one after the other.
+pub struct Both(pub Box<dyn Observer>, pub Box<dyn Observer>);
+
+impl Observer for Both {
+    fn applied(&mut self, batch: &Applied<'_>) {
+        self.0.applied(batch);
+        self.1.applied(batch);
+    }
+
+    fn forget(&mut self, gid: GroupId) {
+        self.0.forget(gid);
+        self.1.forget(gid);
+    }
+
+    fn reload(&mut self, replaced: &Replaced<'_>) -> phantom_base::Result<()> {
+        self.0.reload(replaced)?;
+        self.1.reload(replaced)
+    }
+}
+
+/// An observer that does nothing.
+pub struct NoObserver;
+
+impl Observer for NoObserver {
+    fn applied(&mut self, _: &Applied<'_>) {}
+}
+
+/// A report from the apply worker.
+#[derive(Debug)]
+pub enum Report {
+    /// A group is applied up to here.
+    Applied { gid: GroupId, mark: Mark },
+    /// The snapshot worker has ended a task.
+    Snapshot(snapshots::worker::Report),
+    /// The node must end.
+    Failed(Error),
+}
+
+/// A group's applied position and running hash.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Mark {
+    /// Applied up to here.
+    pub index: LogIndex,
+    /// The running hash over entries 1 to `index`.
+    pub hash: u64,
+    /// The newest timestamp at which writes of these entries became visible; 0 if unknown.
+    pub newest: Timestamp,
+    /// The total bytes of these entries, not counting those that the first release applied.
+    pub bytes: u64,
+}
+
+impl Mark {
+    pub(in crate::replication) fn encode(&self) -> Vec<u8> {
+        [self.index.0, self.hash, self.newest.0, self.bytes].map(u64::to_le_bytes).concat()
+    }
+}
+
+/// The key under which a group's mark lies.
+pub fn mark_key(gid: GroupId) -> [u8; 8] {
+    gid.0.to_be_bytes()
+}
+
+/// Reads a group's mark from the engine, whose position in the group is `index`.
+pub fn read_mark(
+    engine: &Engine,
+    at: Option<&Snapshot>,
+    gid: GroupId,
+    index: LogIndex,
+) -> Result<Mark> {
+    let value = engine.get(at, Keyspace::APPLIED, &mark_key(gid))?;
+    let mark = match &value {
+        None => Mark::default(),
+        Some(bytes) => {
+            let mut r = Reader::new(bytes);
+            let (index, hash) = (r.u64(), r.u64());
+            let (Ok(index), Ok(hash)) = (index, hash) else {
+                return Err(Error::Damaged(format!("the mark of {gid}")));
+            };
+            // The first release wrote neither.
+            let newest = r.u64().map_or(Timestamp::MIN, Timestamp);
+            Mark { index: LogIndex(index), hash, newest, bytes: r.u64().unwrap_or(0) }
+        }
+    };
+    if mark.index != index {
+        let marked = mark.index;
+        return Err(Error::Damaged(format!("{gid}: tables hold {index}, its mark {marked}")));
+    }
+    Ok(mark)
+}
+
+/// One group's entries that wait.
+struct Queue {
+    mark: Mark,
+    ranges: VecDeque<Committed>,
+}
+
+/// A command to the applier.
+enum Word {
+    Apply(Committed),
+    Add(GroupId, Mark),
+}
+
+struct State {
+    queues: Map<GroupId, Queue>,
+    /// Groups with pending ranges, served round-robin so that none starves.
+    turns: VecDeque<GroupId>,
+    observer: Box<dyn Observer>,
+    failed: bool,
+}
+
+impl State {
+    fn hear(&mut self, words: &Mutex<VecDeque<Word>>) {
+        for word in std::mem::take(&mut *words.lock()) {
+            match word {
+                Word::Apply(range) => {
+                    // A group may have gone meanwhile.
+                    let Some(queue) = self.queues.get_mut(&range.gid) else { continue };
+                    if queue.ranges.is_empty() {
+                        self.turns.push_back(range.gid);
+                    }
+                    queue.ranges.push_back(range);
+                }
+                Word::Add(gid, mark) => {
+                    self.queues.insert(gid, Queue { mark, ranges: VecDeque::new() });
+                }
+            }
+        }
+    }
+
+    /// The mark of a group whose next entry must be `first`.
+    fn mark(&self, gid: GroupId, first: LogIndex) -> Mark {
+        let mark = self.queues.get(&gid).expect("every group has a mark").mark;
+        assert_eq!(mark.index.next(), first, "{gid}: applied in order, once");
+        mark
+    }
+
+    /// A chunk is in the engine.
+    fn applied(&mut self, chunk: &Chunk<'_>) -> Mark {
+        phantom_base::panics::fail_point("apply");
+        self.queues.get_mut(&chunk.gid).expect("it had a mark").mark = chunk.mark;
+        for batch in &chunk.batches {
+            self.observer.applied(batch);
+        }
+        chunk.mark
+    }
+
+    /// The group whose turn it is has applied up to `index`; the next one's turn begins.
+    fn end_turn(&mut self, index: LogIndex) {
+        let gid = self.turns.pop_front().expect("it had a turn");
+        let queue = self.queues.get_mut(&gid).expect("it had a turn");
+        let range = queue.ranges.front_mut().expect("the range that was begun");
+        if index == range.last {
+            queue.ranges.pop_front();
+        } else {
+            range.first = index.next();
+        }
+        if !queue.ranges.is_empty() {
+            self.turns.push_back(gid);
+        }
+    }
+}
+
+/// Entries that are applied together.
+struct Chunk<'a> {
+    gid: GroupId,
+    /// The group's mark after these entries.
+    mark: Mark,
+    /// The writes of the group's mark and member list.
+    own: Batch,
+    batches: Vec<Applied<'a>>,
+}
+
+impl<'a> Chunk<'a> {
+    /// Takes entries apart that follow on `before`.
+    fn decode(gid: GroupId, before: Mark, entries: &'a [(u64, Arc<[u8]>)]) -> Result<Self> {
+        let mut mark = before;
+        let (mut own, mut batches) = (Batch::new(), Vec::new());
+        for (term, data) in entries {
+            mark.index = mark.index.next();
+            mark.bytes += data.len() as u64;
+            mark.hash = xxh3_64_with_seed(data, mark.hash);
+            let decoded = decode_entry(data)
+                .map_err(|error| Error::Damaged(format!("{gid}: entry {}: {error}", mark.index)))?;
+            match decoded {
+                Decoded::Noop => {}
+                Decoded::Batch(batch) => {
+                    let seen_from = seen_from(batch.ops);
+                    mark.newest = mark.newest.max(seen_from.unwrap_or_default());
+                    let (index, term) = (mark.index, Term(*term));
+                    batches.push(Applied { gid, index, term, batch, seen_from });
+                }
+                Decoded::Members(members) => {
+                    let members = Members { index: mark.index, ..members };
+                    own.put(Keyspace::APPLIED, &members_key(gid), &members.encode());
+                }
+            }
+        }
+        own.put(Keyspace::APPLIED, &mark_key(gid), &mark.encode());
+        Ok(Self { gid, mark, own, batches })
+    }
+
+    /// The entries' packed operations, followed by the write of the mark.
+    fn ops(&self) -> Vec<&[u8]> {
+        self.batches.iter().map(|it| it.batch.ops).chain([self.own.bytes()]).collect()
+    }
+}
+
+/// The apply state, shared between the worker and the node's thread.
+pub struct Applier {
+    engine: Arc<Engine>,
+    mailbox: Mailbox<Report>,
+    worker_waker: WorkerWaker,
+    /// Held while a chunk is applied: one apply worker a node.
+    state: Mutex<State>,
+    /// Pending commands, kept apart from `state` so that senders never wait for a chunk.
+    words: Mutex<VecDeque<Word>>,
+}
+
+impl Applier {
+    /// A worker that starts from `marks`.
+    pub fn new(
+        engine: Arc<Engine>,
+        mailbox: Mailbox<Report>,
+        marks: Map<GroupId, Mark>,
+        observer: Box<dyn Observer>,
+    ) -> Self {
+        let queue = |(gid, mark)| (gid, Queue { mark, ranges: VecDeque::new() });
+        let queues = marks.into_iter().map(queue).collect();
+        let state = State { queues, turns: VecDeque::new(), observer, failed: false };
+        let (state, words) = (Mutex::new(state), Mutex::default());
+        Self { engine, mailbox, worker_waker: WorkerWaker::default(), state, words }
+    }
+
+    /// Hands a range to the worker; ranges of a group follow each other.
+    pub fn submit(&self, range: Committed) {
+        self.words.lock().push_back(Word::Apply(range));
+        self.worker_waker.ring();
+    }
+
+    /// Registers a new group that is applied up to `mark`.
+    pub fn add(&self, gid: GroupId, mark: Mark) {
+        self.words.lock().push_back(Word::Add(gid, mark));
+    }
+
+    /// Removes a group, waiting for a chunk that is being applied. Its pending ranges are dropped.
+    pub fn forget(&self, gid: GroupId) {
+        let mut state = self.state.lock();
+        state.hear(&self.words);
+        state.queues.remove(&gid);
+        state.turns.retain(|it| *it != gid);
+        state.observer.forget(gid);
+    }
+
+    /// Has the observer read a replica's new state from the engine.
+    pub fn reload(&self, gid: GroupId, mark: Mark, floor: Timestamp) -> Result<()> {
+        let replaced = Replaced { gid, engine: &self.engine, mark, floor };
+        let reloaded = self.state.lock().observer.reload(&replaced);
+        reloaded.map_err(|error| Error::Damaged(format!("{gid}: {}", error.message)))
+    }
+
+    /// Applies a range on the calling thread without blocking, and returns the new mark.
+    ///
+    /// Returns `None` if the range is large or not in memory, or if the worker or the engine is
+    /// busy. The worker must already have reported all of the group's submitted ranges.
+    pub fn try_apply(&self, range: Committed) -> Result<Option<Mark>> {
+        let Some(mut state) = self.state.try_lock() else { return Ok(None) };
+        state.hear(&self.words);
+        let Committed { gid, first, last } = range;
+        let log = self.engine.log();
+        let entries = log.recent(Stream(gid.0), first.0, last.0, AT_ONCE_BYTES);
+        let Some(entries) = entries.filter(|_| !state.failed) else { return Ok(None) };
+        let chunk = Chunk::decode(gid, state.mark(gid, first), &entries.list)?;
+        let positions = [(gid.0, chunk.mark.index.0)];
+        if self.engine.try_apply(&chunk.ops(), &positions, log.durable())?.is_none() {
+            mark!("left_to_the_apply_worker");
+            return Ok(None);
+        }
+        Ok(Some(state.applied(&chunk)))
+    }
+
+    /// There will be no more ranges.
+    pub fn close(&self) {
+        self.worker_waker.close();
+    }
+
+    fn apply_chunk(&self, state: &mut State, range: Committed) -> Result<LogIndex> {
+        let Committed { gid, first, last } = range;
+        let mark = state.mark(gid, first);
+        // All of the range is durable, so no flush edit need wait for more of the log than this.
+        let needs = self.engine.log().durable();
+        let read = self.engine.log().read(Stream(gid.0), first.0, CHUNK_BYTES)?;
+        let wanted = usize::try_from(last.0 - first.0 + 1).unwrap_or(usize::MAX);
+        let entries = read.list.get(..wanted.min(read.list.len())).unwrap_or_default();
+        let chunk = Chunk::decode(gid, mark, entries)?;
+        assert!(chunk.mark.index >= first, "{gid}: the log gives what it made durable");
+        self.engine.apply(&chunk.ops(), &[(gid.0, chunk.mark.index.0)], needs)?;
+        let mark = state.applied(&chunk);
+        self.mailbox.post(Report::Applied { gid, mark });
+        Ok(mark.index)
+    }
+}
+
+impl Service for Applier {
+    fn step(&self) -> bool {
+        let state = &mut *self.state.lock();
+        state.hear(&self.words);
+        let next = state.turns.front().filter(|_| !state.failed);
+        let Some(range) = next.and_then(|gid| state.queues.get(gid)?.ranges.front().copied())
+        else {
+            return false;
+        };
+        match self.apply_chunk(state, range) {
+            Ok(index) => state.end_turn(index),
+            // Flushes are behind; the range stays where it is and is tried again.
+            Err(Error::Engine(phantom_lsm::Error::Stalled { .. })) => return false,
+            Err(error) => {
+                state.failed = true;
+                self.mailbox.post(Report::Failed(error));
+            }
+        }
+        true
+    }
+
+    fn wait(&self, timeout: Duration) -> bool {
+        self.worker_waker.wait(timeout)
+    }
+}

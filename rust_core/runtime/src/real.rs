@@ -1,0 +1,108 @@
+//! The real clocks, threads and allocator. No other file of a node may use them directly.
+
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+use mimalloc::MiMalloc;
+use phantom_base::{Clock, Nanos, Spawner};
+
+/// The allocator for all Rust code, chosen because each statement makes dozens of small,
+/// short-lived allocations. The C parser and Python use the system allocator.
+#[global_allocator]
+static MEMORY: MiMalloc = MiMalloc;
+
+/// The system's wall clock and monotonic clock.
+pub struct RealClock {
+    start: Instant,
+}
+
+impl RealClock {
+    /// Starts monotonic time at 1 s, so that "long ago" is never below zero.
+    #[expect(clippy::disallowed_methods, reason = "this is where clocks come from")]
+    pub fn new() -> Self {
+        Self { start: Instant::now() }
+    }
+}
+
+impl Default for RealClock {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Clock for RealClock {
+    #[expect(clippy::disallowed_methods, reason = "this is where clocks come from")]
+    fn wall_ns(&self) -> Nanos {
+        let since = SystemTime::now().duration_since(UNIX_EPOCH);
+        Nanos::try_from(since.expect("the clock stands after 1970").as_nanos())
+            .expect("nanoseconds since 1970 fit 64 bits until 2554")
+    }
+
+    fn monotonic_ns(&self) -> Nanos {
+        const START_NS: Nanos = 1_000_000_000;
+        START_NS + self.start.elapsed().as_nanos() as Nanos
+    }
+}
+
+/// The limit on the system allocator's arenas. The default is eight per core, and each would retain
+/// the freed parse trees of large statements.
+#[cfg(target_env = "gnu")]
+const ARENAS: i32 = 2;
+
+/// Limits glibc's arenas so that freed memory is reused. Call before starting threads; other C
+/// libraries need nothing.
+#[allow(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
+pub fn share_arenas() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: it takes two numbers and changes only how many arenas are made from now on.
+    let is_set = unsafe { libc::mallopt(libc::M_ARENA_MAX, ARENAS) };
+    #[cfg(target_env = "gnu")]
+    assert_eq!(is_set, 1, "the allocator knows its own option");
+}
+
+/// Returns freed memory to the system. This blocks allocating threads for some milliseconds, so
+/// call it only after much was freed.
+#[allow(unsafe_code, reason = "calls of two allocators; see the SAFETY comments")]
+pub fn trim() {
+    // SAFETY: the call takes a boolean and touches only free memory.
+    unsafe { libmimalloc_sys::mi_collect(true) };
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the call takes a number and touches only free memory.
+    let _ = unsafe { libc::malloc_trim(0) };
+}
+
+/// Exits the process immediately, without running exit handlers.
+#[allow(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
+pub fn end_at_once(code: i32) -> ! {
+    // SAFETY: it takes a number and does not come back.
+    unsafe { libc::_exit(code) }
+}
+
+/// Spawns operating system threads. A panic in one aborts the process: a node cannot run correctly
+/// without a worker, whereas a stopped node can recover.
+pub struct RealSpawner;
+
+struct AbortOnPanic;
+
+impl Drop for AbortOnPanic {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            std::process::abort();
+        }
+    }
+}
+
+impl Spawner for RealSpawner {
+    fn spawn(&self, name: &str, stack_bytes: usize, body: Box<dyn FnOnce() + Send>) {
+        let mut builder = std::thread::Builder::new().name(name.to_owned());
+        if stack_bytes > 0 {
+            builder = builder.stack_size(stack_bytes);
+        }
+        let guarded = move || {
+            let _guard = AbortOnPanic;
+            body();
+        };
+        builder
+            .spawn(guarded)
+            .expect("a process may have the few threads that a node makes at start");
+    }
+}

@@ -1,0 +1,119 @@
+//! Adapts `Replication` to the traits that gateways and leaders use, and translates its
+//! refusals.
+
+use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
+use phantom_replication::{Refused, Replication};
+
+use crate::gateway;
+use crate::leader::{FullDisk, NoSpace, Refusal, Replica};
+
+impl Replica for Replication {
+    fn tick(&mut self) -> Option<Timestamp> {
+        self.tick_hlc()
+    }
+
+    fn clock_ms(&mut self) -> u64 {
+        self.clock_now().ms()
+    }
+
+    fn leader(&self, group: GroupId) -> NodeId {
+        Self::leader(self, group)
+    }
+
+    fn now(&self) -> Nanos {
+        Self::now(self)
+    }
+
+    fn observe(&mut self, stamp: Timestamp) -> bool {
+        Self::observe(self, stamp)
+    }
+
+    fn applied(&self, group: GroupId) -> LogIndex {
+        self.applied_index(group)
+    }
+
+    fn has_shards(&self) -> bool {
+        Self::has_shards(self)
+    }
+}
+
+impl gateway::Leaders for Replication {
+    fn leader(&self, group: GroupId) -> NodeId {
+        self.route(group).0
+    }
+
+    fn voters(&self, group: GroupId) -> Vec<NodeId> {
+        self.routes().of(group).map_or_else(|| Self::voters(self, group), |it| it.voters.clone())
+    }
+
+    fn is_readable(&self, group: GroupId) -> bool {
+        Self::is_readable(self, group)
+    }
+
+    fn term(&self, group: GroupId) -> Term {
+        self.route(group).1
+    }
+
+    fn is_connected(&self, peer: NodeId) -> bool {
+        Self::is_connected(self, peer)
+    }
+
+    fn hears(&self, peer: NodeId, patience: Nanos) -> bool {
+        Self::hears(self, peer, patience)
+    }
+
+    fn hlc(&self) -> Timestamp {
+        Self::hlc(self)
+    }
+
+    fn position(&self) -> (u64, Timestamp) {
+        Self::position(self)
+    }
+
+    fn named_by_all(&self) -> u64 {
+        Self::named_by_all(self)
+    }
+
+    fn has_shards(&self) -> bool {
+        Self::has_shards(self)
+    }
+
+    fn led_groups(&self) -> Vec<GroupId> {
+        let is_reached = |leader| leader == self.node() || Self::is_connected(self, leader);
+        let known: Set<GroupId> = self.groups().chain(self.routes().shards()).collect();
+        let shards =
+            known.into_iter().filter(|it| *it > GroupId::ROWS && is_reached(self.route(*it).0));
+        std::iter::once(GroupId::ROWS).chain(shards).collect()
+    }
+}
+
+/// Translates a refusal of replication into the one that a group's request receives.
+pub fn refusal(replication: &mut Replication, group: GroupId, refused: Refused) -> Refusal {
+    match refused {
+        Refused::Starting
+        | Refused::Raft(phantom_raft::Refused::NotLeader { .. } | phantom_raft::Refused::NoGroup) => {
+            Refusal::NotLeader
+        }
+        Refused::Raft(phantom_raft::Refused::DiskFull) => {
+            Refusal::NoSpace(no_space(replication, group))
+        }
+        refused => Refusal::Failed(refused.told()),
+    }
+}
+
+fn no_space(replication: &mut Replication, group: GroupId) -> NoSpace {
+    let is_leaving = replication.is_leaving(group);
+    let (disk, node) = (replication.disk(), replication.node());
+    let members = replication.status(group).into_iter().flat_map(|status| status.group.members);
+    let mut full: Vec<NodeId> = members
+        .filter(|member| member.short_of_space && member.node != node)
+        .map(|member| member.node)
+        .collect();
+    let own = disk.is_short().then(|| {
+        full.insert(0, node);
+        let (name, free) = (replication.name_of(node).to_owned(), disk.free);
+        FullDisk { name, free, total: disk.total, reserve: disk.reserve }
+    });
+    let full = full.into_iter().map(|node| replication.name_of(node).to_owned()).collect();
+    NoSpace { is_leaving, own, full }
+}

@@ -1,0 +1,405 @@
+//! Commits across groups, as far as Rust takes part: it sends the Prepare requests, which carry
+//! rows, collects the replies, and carries out the commands that the ledger permits.
+//!
+//! The decisions are made by `phantomdb/transactions/coordinator.py`, for commits of this node's
+//! clients and for the recovery of others. Python sees groups and the kinds of their replies.
+//!
+//! ```text
+//! event     ["commit", number, origin, is strict, [participant..], [[group, reply]..]]
+//!           ["commit_expired", number]
+//! commands  [[command, [group..]]..]     status, commit, abort, forget, answer, close
+//! ```
+//!
+//! `ledger` holds the evidence about one transaction.
+
+mod ledger;
+
+use std::collections::VecDeque;
+
+use minicbor::Decoder;
+use phantom_base::{Error, GroupId, Map, Nanos, Set, mark, sqlstate};
+use phantom_replication::entry::TxnId;
+use phantom_types::Share;
+
+use self::ledger::{Ledger, OUTCOME_KEPT_MS};
+use crate::cbor::{Read, WRITES, expect_fields, list};
+use crate::commit_records::Records;
+use crate::gateway::{Context, Gateway, Input, News, Owner, Start};
+use crate::leader::work::{PartState, Resolution, ShardReply, ShardWork, Work};
+
+/// A commit stays open for this long. Then its client gets what is known, and recovery takes over.
+const OPEN_NS: Nanos = 10_000_000_000;
+/// A lost reply is reported after this delay, which paces the retries.
+const RETRY_NS: Nanos = 20_000_000;
+/// Replies that nobody waits for are reported with the next event, or after this long.
+const IDLE_REPORT_NS: Nanos = 5_000_000;
+/// A prepared part is recovered once its vote is this old, in milliseconds.
+const RECOVER_AFTER_MS: u64 = 1_000;
+/// The time between two searches for records to recover.
+const SEARCH_EVERY_NS: Nanos = 250_000_000;
+/// No recovery begins while this many commits are open.
+const RECOVERIES_MAX: usize = 1_024;
+
+/// Whether an encoded event is the report of a commit, which the control plane handles without the node's status.
+pub fn is_report(event: &[u8]) -> bool {
+    let mut input = Decoder::new(event);
+    input.array().is_ok() && input.str().is_ok_and(|kind| kind == "commit")
+}
+
+/// A transaction to commit in several groups.
+pub struct Commit {
+    /// The session that waits for the outcome.
+    pub client: Owner,
+    /// The transaction.
+    pub txn: TxnId,
+    /// A Prepare request for each participant.
+    pub prepares: Vec<Start>,
+    /// Whether the catalog's group is resolved first, and the client answered last.
+    pub is_strict: bool,
+    /// The memory of the transaction's rows.
+    pub memory: Share,
+}
+
+/// One commit that is being coordinated or recovered.
+struct Open {
+    txn: TxnId,
+    ledger: Ledger,
+    /// `client`, `prepared` or `outcome`: what has opened it.
+    origin: &'static str,
+    is_strict: bool,
+    client: Option<Owner>,
+    /// The groups with a request in flight, and whether that is their Prepare.
+    in_flight: Map<GroupId, bool>,
+    /// Replies that the coordinator has not seen.
+    unreported: Vec<(GroupId, &'static str)>,
+    /// The first participant's reason to refuse.
+    refusal: Option<Error>,
+    expires: Nanos,
+    _memory: Share,
+}
+
+/// Counters for `/metrics`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    /// Transactions of this node's clients that committed in several groups.
+    pub commits: u64,
+    /// Prepared transactions whose recovery began here.
+    pub recoveries: u64,
+}
+
+/// All commits across groups that this node coordinates or recovers.
+pub struct Commits {
+    records: Records,
+    open: Map<u64, Open>,
+    next: u64,
+    /// When commits are reported to the coordinator.
+    due: Set<(Nanos, u64)>,
+    /// Resolved commits that are not reported yet, and when that is due.
+    resolved: (Vec<u64>, Nanos),
+    next_search: Nanos,
+    answers: VecDeque<(Owner, News)>,
+    events: Vec<Vec<u8>>,
+    counts: Counts,
+}
+
+impl Commits {
+    /// No commit is open.
+    pub fn new(records: Records) -> Self {
+        Self {
+            records,
+            open: Map::new(),
+            next: 1,
+            due: Set::new(),
+            resolved: (Vec::new(), 0),
+            next_search: 0,
+            answers: VecDeque::new(),
+            events: Vec::new(),
+            counts: Counts::default(),
+        }
+    }
+
+    /// The records that this node has applied.
+    pub fn records(&self) -> &Records {
+        &self.records
+    }
+
+    /// The counters.
+    pub fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    /// The next answer for a client.
+    #[inline]
+    pub fn next_answer(&mut self) -> Option<(Owner, News)> {
+        self.answers.pop_front()
+    }
+
+    /// Whether an answer waits.
+    #[inline]
+    pub fn has_answers(&self) -> bool {
+        !self.answers.is_empty()
+    }
+
+    /// Takes the events for the control plane.
+    #[inline]
+    pub fn take_events(&mut self) -> Vec<Vec<u8>> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// Whether a client waits for the outcome of a commit.
+    pub fn has_client(&self, client: Owner) -> bool {
+        self.open.values().any(|open| open.client == Some(client))
+    }
+
+    /// Sends the Prepare requests of a transaction.
+    pub fn begin(&mut self, commit: Commit, gateway: &mut Gateway, context: Context<'_>) {
+        let Commit { client, txn, prepares, is_strict, memory } = commit;
+        let groups: Vec<GroupId> = prepares.iter().map(|start| start.group).collect();
+        let ledger = Ledger::new(&groups, Some(context.leaders.hlc()));
+        let number = self.add(Open {
+            is_strict,
+            client: Some(client),
+            in_flight: groups.iter().map(|group| (*group, true)).collect(),
+            _memory: memory,
+            ..Open::new(txn, ledger, "client", context.now)
+        });
+        for start in prepares {
+            let owner = Owner::Commit(number, start.group);
+            gateway.step(Input::Start(Start { owner, ..start }), context);
+        }
+    }
+
+    fn add(&mut self, open: Open) -> u64 {
+        let number = self.next;
+        self.next += 1;
+        self.open.insert(number, open);
+        number
+    }
+
+    /// Takes a participant's reply. Replies that decide nothing are reported together, with the last.
+    pub fn reply(&mut self, number: u64, group: GroupId, news: News, now: Nanos) {
+        let Some(open) = self.open.get_mut(&number) else { return };
+        let was_prepare = open.in_flight.remove(&group) == Some(true);
+        let was_decided = open.is_decided();
+        let reply = match news {
+            News::Shard(ShardReply::Part(state)) => {
+                open.ledger.note(group, state);
+                match state {
+                    PartState::Prepared(_) => "prepared",
+                    PartState::Committed(_) => "committed",
+                    PartState::Never(_) => "never",
+                }
+            }
+            News::Failed(error)
+                if was_prepare && error.sqlstate != sqlstate::STATEMENT_COMPLETION_UNKNOWN =>
+            {
+                open.ledger.note_refusal(group);
+                open.refusal.get_or_insert(error);
+                "never"
+            }
+            _ => "lost",
+        };
+        open.unreported.push((group, reply));
+        if reply == "lost" {
+            mark!("a_participants_reply_was_lost");
+            self.due.insert((now + RETRY_NS, number));
+        } else if open.client.is_none() && open.ledger.is_finished() {
+            if self.resolved.0.is_empty() {
+                self.resolved.1 = now + IDLE_REPORT_NS;
+            }
+            self.resolved.0.push(number);
+        } else if open.in_flight.is_empty()
+            || !was_decided && open.is_decided()
+            || open.is_aborting()
+        {
+            self.due.insert((now, number));
+            // The last vote is the commit, so the client need not wait for the coordinator.
+            if !open.is_strict && open.ledger.commit_timestamp().is_some() {
+                self.answer(number);
+            }
+        }
+    }
+
+    /// Carries out the coordinator's commands, as far as the ledger permits them.
+    ///
+    /// # Errors
+    /// For commands that do not decode.
+    pub fn command(
+        &mut self,
+        number: u64,
+        commands: &[u8],
+        gateway: &mut Gateway,
+        context: Context<'_>,
+    ) -> Read<()> {
+        let commands = list(&mut Decoder::new(commands), |input| {
+            expect_fields(input, 2)?;
+            Ok((input.str()?.to_owned(), list(input, |input| input.u64().map(GroupId))?))
+        })?;
+        for (command, groups) in commands {
+            let Some(open) = self.open.get_mut(&number) else { break };
+            let resolution = match command.as_str() {
+                "status" => Some(Resolution::Status),
+                "commit" => open.ledger.commit_timestamp().map(Resolution::Commit),
+                "abort" => open.ledger.may_abort().then_some(Resolution::Abort),
+                "forget" if open.ledger.may_forget(context.leaders.hlc()) => {
+                    for group in open.ledger.participants() {
+                        gateway.step(Input::Forget(group, open.txn), context);
+                    }
+                    None
+                }
+                "answer" => {
+                    self.answer(number);
+                    continue;
+                }
+                "close" => {
+                    self.close(number, gateway, context);
+                    continue;
+                }
+                _ => None,
+            };
+            let Some(resolution) = resolution else { continue };
+            for group in groups {
+                if open.ledger.has(group) && !open.in_flight.contains_key(&group) {
+                    open.in_flight.insert(group, false);
+                    let work = Work::Shard(ShardWork::Resolve(open.txn, resolution));
+                    let start = Start::new(Owner::Commit(number, group), group, work);
+                    gateway.step(Input::Start(start), context);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the client what the ledger proves, whatever the coordinator believes.
+    fn answer(&mut self, number: u64) {
+        let Some(open) = self.open.get_mut(&number) else { return };
+        let Some(client) = open.client.take() else { return };
+        let news = match open.ledger.commit_timestamp() {
+            Some(commit) => {
+                self.counts.commits += 1;
+                News::Finished(0, commit)
+            }
+            None if open.ledger.is_aborted() => {
+                News::Failed(open.refusal.take().unwrap_or_else(never_prepared))
+            }
+            None => News::Failed(in_doubt()),
+        };
+        self.answers.push_back((client, news));
+    }
+
+    fn close(&mut self, number: u64, gateway: &mut Gateway, context: Context<'_>) {
+        self.answer(number);
+        let Some(open) = self.open.remove(&number) else { return };
+        for group in open.in_flight.into_keys() {
+            gateway.step(Input::Cancel(Owner::Commit(number, group)), context);
+        }
+    }
+
+    /// Reports replies, ends commits that have been open for too long, and begins recoveries.
+    pub fn poll(&mut self, gateway: &mut Gateway, context: Context<'_>) {
+        let now = context.now;
+        if now >= self.resolved.1 || self.due.first().is_some_and(|(at, _)| *at <= now) {
+            self.due.extend(self.resolved.0.drain(..).map(|number| (now, number)));
+        }
+        while let Some((_, number)) = self.due.first().copied().filter(|(at, _)| *at <= now) {
+            self.due.pop_first();
+            if let Some(open) = self.open.get_mut(&number).filter(|it| !it.unreported.is_empty()) {
+                self.events.push(open.report(number));
+            }
+        }
+        // Commits expire in the order of their numbers.
+        while let Some((&number, open)) = self.open.first_key_value()
+            && open.expires <= now
+        {
+            mark!("a_commit_is_left_to_recovery");
+            self.close(number, gateway, context);
+            self.events.push(minicbor::to_vec(("commit_expired", number)).expect(WRITES));
+        }
+        if now >= self.next_search {
+            self.next_search = now + SEARCH_EVERY_NS;
+            self.recover(gateway, context);
+        }
+    }
+
+    /// Opens a commit for each old record of a group that this node leads.
+    fn recover(&mut self, gateway: &Gateway, context: Context<'_>) {
+        let now = context.leaders.hlc();
+        let old = self.records.select(|group, record| {
+            let age_ms = if record.part.is_some() { RECOVER_AFTER_MS } else { OUTCOME_KEPT_MS };
+            now.ms() >= record.stamp.ms() + age_ms
+                && context.leaders.leader(group) == gateway.node()
+        });
+        let mut known: Set<TxnId> = self.open.values().map(|open| open.txn).collect();
+        for (txn, record) in old {
+            if self.open.len() >= RECOVERIES_MAX || !known.insert(txn) {
+                continue;
+            }
+            let origin = if record.part.is_some() { "prepared" } else { "outcome" };
+            if record.part.is_some() {
+                mark!("a_prepared_part_is_recovered");
+                self.counts.recoveries += 1;
+            }
+            let ledger = Ledger::new(&record.participants, None);
+            let mut open = Open { is_strict: true, ..Open::new(txn, ledger, origin, context.now) };
+            self.events.push(open.report(self.next));
+            self.add(open);
+        }
+    }
+
+    /// When `poll` has something to do again.
+    pub fn next_deadline(&self) -> Option<Nanos> {
+        let due = self.due.first().map(|(at, _)| *at);
+        let expires = self.open.first_key_value().map(|(_, open)| open.expires);
+        let search = (!self.records.is_empty()).then_some(self.next_search);
+        [due, expires, search, self.resolved.0.first().map(|_| self.resolved.1)]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+}
+
+impl Open {
+    fn new(txn: TxnId, ledger: Ledger, origin: &'static str, now: Nanos) -> Self {
+        Self {
+            txn,
+            ledger,
+            origin,
+            is_strict: false,
+            client: None,
+            in_flight: Map::new(),
+            unreported: Vec::new(),
+            refusal: None,
+            expires: now + OPEN_NS,
+            _memory: Share::default(),
+        }
+    }
+
+    fn is_decided(&self) -> bool {
+        self.ledger.commit_timestamp().is_some() || self.ledger.may_abort()
+    }
+
+    /// Whether a late vote holds locks that can be released at once.
+    fn is_aborting(&self) -> bool {
+        self.ledger.may_abort() && self.unreported.iter().any(|(_, reply)| *reply == "prepared")
+    }
+
+    fn report(&mut self, number: u64) -> Vec<u8> {
+        let participants: Vec<u64> = self.ledger.participants().map(|group| group.0).collect();
+        let replies: Vec<_> = self.unreported.drain(..).map(|(of, it)| (of.0, it)).collect();
+        let event = ("commit", number, self.origin, self.is_strict, participants, replies);
+        minicbor::to_vec(event).expect(WRITES)
+    }
+}
+
+fn never_prepared() -> Error {
+    let message = "could not serialize access: a shard lost its leader during the commit";
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+        .with_hint("Nothing was committed; the transaction might succeed if retried.")
+}
+
+fn in_doubt() -> Error {
+    let message = "the outcome of the transaction is unknown: a shard did not answer its commit";
+    Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
+        .with_detail("It commits on all shards or on none, once each of them has a leader.")
+        .with_hint("Check whether it took effect before you retry it, or use an idempotency key.")
+}

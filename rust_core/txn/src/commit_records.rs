@@ -1,0 +1,259 @@
+//! The durable records of commits across groups, and each replica's table of them.
+//!
+//! A participant logs a *prepared* record when it votes. Resolving a commit replaces that record by
+//! an *outcome*, which stays until no other participant can ask for it. An abort deletes the record.
+//!
+//! ```text
+//! key       group u64, big endian | transaction id, 16 bytes
+//! prepared  [0, vote, [participant..], is serializable, [[key, row | null]..], [[key, mode]..], [intents..]]
+//! outcome   [1, commit timestamp, [participant..]]
+//! ```
+
+use minicbor::decode::Error as DecodeError;
+use minicbor::{Decoder, Encoder};
+use phantom_base::sync::{Arc, Mutex};
+use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
+use phantom_lsm::{Batch, Direction, Engine, Keyspace, OpKind, Ops, Span};
+use phantom_mvcc::{Horizon, Mode};
+use phantom_replication::entry::TxnId;
+use phantom_replication::{Applied, Observer, Replaced, records_span};
+
+use crate::cbor::{
+    Out, Read, WRITES, Written, counted, expect_fields, list, maybe, read_mode, write_maybe,
+};
+
+const KEYSPACE: Keyspace = Keyspace::PREPARED;
+
+type NewRow = Option<Arc<[u8]>>;
+type Table = Map<(GroupId, TxnId), Arc<Record>>;
+
+/// One group's record of a transaction that commits across groups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// The vote while the part is prepared, and the commit timestamp afterwards.
+    pub stamp: Timestamp,
+    /// All groups that the transaction prepares in, this one included.
+    pub participants: Vec<GroupId>,
+    /// The prepared part; `None` once it is committed.
+    pub part: Option<Part>,
+}
+
+/// Everything that a leader needs to commit a part, or to protect it until then.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Part {
+    /// Whether the transaction's reads must stay valid until it is resolved.
+    pub is_serializable: bool,
+    /// The rows to write, by whole key, in key order. `None` deletes.
+    pub rows: Vec<(Vec<u8>, NewRow)>,
+    /// The locks that it holds.
+    pub locks: Vec<(Vec<u8>, Mode)>,
+    /// The timestamps of its intents.
+    pub intents: Vec<Timestamp>,
+}
+
+impl Record {
+    /// Adds the record to an entry.
+    pub fn put(&self, group: GroupId, txn: TxnId, ops: &mut Batch) {
+        let mut value = Vec::new();
+        self.write(&mut Encoder::new(&mut value)).expect(WRITES);
+        ops.put(KEYSPACE, &key_of(group, txn), &value);
+    }
+
+    /// Adds the deletion of a record to an entry.
+    pub(crate) fn delete(group: GroupId, txn: TxnId, ops: &mut Batch) {
+        ops.delete(KEYSPACE, &key_of(group, txn));
+    }
+
+    fn write(&self, out: &mut Out<'_>) -> Written {
+        let (fields, tag) = if self.part.is_some() { (7, 0) } else { (3, 1) };
+        out.array(fields)?.u8(tag)?.u64(self.stamp.0)?.array(self.participants.len() as u64)?;
+        for group in &self.participants {
+            out.u64(group.0)?;
+        }
+        let Some(part) = &self.part else { return Ok(()) };
+        out.bool(part.is_serializable)?.array(part.rows.len() as u64)?;
+        for (key, row) in &part.rows {
+            write_maybe(row.as_deref(), out.array(2)?.bytes(key)?)?;
+        }
+        out.array(part.locks.len() as u64)?;
+        for (key, mode) in &part.locks {
+            out.array(2)?.bytes(key)?.u8(*mode as u8)?;
+        }
+        out.array(part.intents.len() as u64)?;
+        part.intents.iter().try_for_each(|at| out.u64(at.0).map(drop))
+    }
+
+    fn read(value: &[u8]) -> Read<Self> {
+        let input = &mut Decoder::new(value);
+        let is_prepared = match (counted(input)?, input.u8()?) {
+            (7, 0) => true,
+            (3, 1) => false,
+            (fields, tag) => {
+                return Err(DecodeError::message(format!("record {tag} of {fields} fields")));
+            }
+        };
+        let stamp = Timestamp(input.u64()?);
+        let participants = list(input, |input| input.u64().map(GroupId))?;
+        let part = is_prepared.then(|| Part::read(input)).transpose()?;
+        Ok(Self { stamp, participants, part })
+    }
+}
+
+impl Part {
+    fn read(input: &mut Decoder<'_>) -> Read<Self> {
+        let is_serializable = input.bool()?;
+        let rows = list(input, |input| {
+            expect_fields(input, 2)?;
+            Ok((input.bytes()?.to_vec(), maybe(input, |input| input.bytes().map(Arc::from))?))
+        })?;
+        let locks = list(input, |input| {
+            expect_fields(input, 2)?;
+            Ok((input.bytes()?.to_vec(), read_mode(input)?))
+        })?;
+        let intents = list(input, |input| input.u64().map(Timestamp))?;
+        Ok(Self { is_serializable, rows, locks, intents })
+    }
+}
+
+fn key_of(group: GroupId, txn: TxnId) -> Vec<u8> {
+    [&group.0.to_be_bytes()[..], &txn].concat()
+}
+
+fn parse_key(key: &[u8]) -> Option<(GroupId, TxnId)> {
+    let (group, txn) = key.split_first_chunk::<8>()?;
+    Some((GroupId(u64::from_be_bytes(*group)), txn.try_into().ok()?))
+}
+
+/// The records that this node has applied, of all groups. Clones share one table.
+#[derive(Clone)]
+pub struct Records {
+    table: Arc<Mutex<Table>>,
+    /// Holds collection and replica reads back below prepared parts.
+    horizon: Arc<Horizon>,
+}
+
+impl Records {
+    /// An empty table.
+    pub fn new(horizon: Arc<Horizon>) -> Self {
+        Self { table: Arc::default(), horizon }
+    }
+
+    /// Reads a group's records from the engine, while none of its entries are applied.
+    ///
+    /// # Errors
+    /// `XX001` for a record that does not decode.
+    pub fn load(&self, engine: &Engine, group: GroupId) -> Result<(), Error> {
+        let failed = |error: phantom_lsm::Error| Error::new(error.sqlstate(), error.to_string());
+        let at = engine.snapshot();
+        let (start, end) = records_span(group);
+        let span = Span { start: Some(&start), end: Some(&end) };
+        let rows = engine.scan(&at, KEYSPACE, span, Direction::Forward);
+        let mut rows = rows.map_err(failed)?;
+        while let Some((key, value)) = rows.next().map_err(failed)? {
+            let (Some(name), Ok(record)) = (parse_key(key), Record::read(value)) else {
+                let message = "the record of a prepared transaction is damaged";
+                return Err(Error::new(sqlstate::DATA_CORRUPTED, message));
+            };
+            self.set(name, Some(record));
+        }
+        Ok(())
+    }
+
+    /// The record of a transaction in a group.
+    pub fn get(&self, group: GroupId, txn: TxnId) -> Option<Arc<Record>> {
+        self.table.lock().get(&(group, txn)).cloned()
+    }
+
+    /// The prepared parts of a group.
+    pub fn prepared(&self, group: GroupId) -> Vec<(TxnId, Arc<Record>)> {
+        let table = self.table.lock();
+        let of_group = table.range((group, [0; 16])..=(group, [0xFF; 16]));
+        let prepared = of_group.filter(|(_, record)| record.part.is_some());
+        prepared.map(|((_, txn), record)| (*txn, Arc::clone(record))).collect()
+    }
+
+    /// The records that `is_wanted` selects.
+    pub fn select(
+        &self,
+        is_wanted: impl Fn(GroupId, &Record) -> bool,
+    ) -> Vec<(TxnId, Arc<Record>)> {
+        let table = self.table.lock();
+        let wanted = table.iter().filter(|((group, _), record)| is_wanted(*group, record));
+        wanted.map(|((_, txn), record)| (*txn, Arc::clone(record))).collect()
+    }
+
+    /// How many prepared parts and how many outcomes there are.
+    pub fn counts(&self) -> (usize, usize) {
+        let table = self.table.lock();
+        let prepared = table.values().filter(|record| record.part.is_some()).count();
+        (prepared, table.len() - prepared)
+    }
+
+    /// Whether there is no record.
+    pub fn is_empty(&self) -> bool {
+        self.table.lock().is_empty()
+    }
+
+    fn set(&self, name: (GroupId, TxnId), record: Option<Record>) {
+        let vote = |record: &Record| record.part.is_some().then_some(record.stamp);
+        if let Some(vote) = record.as_ref().and_then(vote) {
+            self.horizon.set_prepared(name.0, vote, true);
+        }
+        let before = match record {
+            Some(record) => self.table.lock().insert(name, Arc::new(record)),
+            None => self.table.lock().remove(&name),
+        };
+        if let Some(vote) = before.as_deref().and_then(vote) {
+            self.horizon.set_prepared(name.0, vote, false);
+        }
+    }
+}
+
+impl Observer for Records {
+    fn applied(&mut self, applied: &Applied<'_>) {
+        let ops = Ops::new(applied.batch.ops).map(|op| op.expect("a batch was checked before"));
+        for op in ops.filter(|op| op.keyspace == KEYSPACE) {
+            let name = parse_key(op.key).expect("leaders write valid keys");
+            let record = (op.kind == OpKind::Put).then(|| Record::read(op.value));
+            self.set(name, record.transpose().expect("leaders write valid records"));
+        }
+    }
+
+    fn forget(&mut self, gid: GroupId) {
+        for (txn, _) in self.select(|group, _| group == gid) {
+            self.set((gid, txn), None);
+        }
+    }
+
+    fn reload(&mut self, replaced: &Replaced<'_>) -> Result<(), Error> {
+        self.load(replaced.engine, replaced.gid)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_keep_their_bytes() {
+        let part = Part {
+            is_serializable: true,
+            rows: vec![(vec![1], Some([2].into())), (vec![3], None)],
+            locks: vec![(vec![1], Mode::Update)],
+            intents: vec![Timestamp(6)],
+        };
+        let participants = vec![GroupId(3), GroupId(4)];
+        let prepared = Record { stamp: Timestamp(7), participants, part: Some(part) };
+        let outcome = Record { stamp: Timestamp(9), part: None, ..prepared.clone() };
+        let kept: [&[u8]; 2] = [
+            b"\x87\x00\x07\x82\x03\x04\xf5\x82\x82\x41\x01\x41\x02\x82\x41\x03\xf6\x81\x82\x41\x01\x03\x81\x06",
+            b"\x83\x01\x09\x82\x03\x04",
+        ];
+        for (record, kept) in [prepared, outcome].into_iter().zip(kept) {
+            let mut bytes = Vec::new();
+            record.write(&mut Encoder::new(&mut bytes)).expect(WRITES);
+            assert_eq!(bytes, kept);
+            assert_eq!(Record::read(kept).ok(), Some(record));
+        }
+    }
+}

@@ -1,0 +1,391 @@
+//! Sending flows to leaders, and handling their replies.
+
+use phantom_base::panics::contain;
+use phantom_base::{Error, Nanos, NodeId, Result, Set, Term, Timestamp, sqlstate};
+use phantom_replication::features::TERMS;
+use phantom_replication::frame::Section;
+use phantom_types::{Batch, Share, TypeId};
+
+use super::parts::MESSAGE_BYTES_MAX;
+use super::{
+    Context, Effect, Gateway, Holder, LEADER_WAIT_NS, LOOK_AGAIN_NS, News, Owner, no_leader, wire,
+};
+use crate::columns;
+use crate::leader::PLAN_BYTES_MAX;
+use crate::leader::work::{
+    ANY_TERM, Call, Finish, FlowId, Fragment, Reply, Rows, ShardWork, ToLeader, Work,
+};
+
+/// Copies of a statement's parameters: one each in the portal, the session and the flow.
+pub const COPIES: usize = 3;
+/// The limit on redirects to another leader for one statement.
+const NOT_LEADER_MAX: u32 = 8;
+/// The limit on plans remembered as sent, for each peer.
+const SENT_PLANS_MAX: usize = 4_096;
+
+/// Result rows, buffered until the client consumes them.
+#[derive(Debug)]
+pub struct Delivery {
+    /// The rows.
+    pub batch: Batch,
+    /// The flow control credit to return once the rows are consumed, in bytes.
+    pub credit: usize,
+    /// The memory reserved for the rows.
+    pub memory: Share,
+}
+
+/// A request in progress, with its retry state.
+pub struct Flow {
+    pub owner: Owner,
+    /// The request. Its flow id is filled in each time it is sent.
+    pub fragment: Fragment,
+    /// Whether the request commits writes if it succeeds.
+    pub is_write: bool,
+    /// `None` while it waits for a leader.
+    pub sent: Option<Sent>,
+    /// The term of a lost leader that may have committed the request. The next leader is asked before
+    /// any retry.
+    pub doubt: Option<Term>,
+    /// The column types of the result, looked up when the first rows arrive from a peer.
+    types: Option<Vec<TypeId>>,
+    refusals: u32,
+    /// How often its leader was lost.
+    pub losses: u32,
+    /// How many of those losses were broken links.
+    pub breaks: u32,
+    /// The deadline for finding a leader.
+    pub give_up: Nanos,
+    pub has_rows: bool,
+    /// Memory for the plan and parameters.
+    _memory: Share,
+}
+
+/// The destination of a flow that was sent.
+#[derive(Clone, Copy, Debug)]
+pub struct Sent {
+    pub to: NodeId,
+    /// The deadline for a reply, set while the group has no known leader.
+    pub doubt_ends: Option<Nanos>,
+    /// The only term in which the leader may run the flow. Set for writes, if all members support the
+    /// feature.
+    pub term: Option<Term>,
+}
+
+impl Flow {
+    pub fn new(owner: Owner, fragment: Fragment, give_up: Nanos, memory: Share) -> Self {
+        let writes = match &fragment.work {
+            Work::Query(query) => match &query.call {
+                Call::Local { planned, .. } => planned.query.is_write(),
+                Call::Remote { .. } => unreachable!("a gateway gives out what was bound here"),
+            },
+            Work::WriteRows(_) | Work::Commit(_) | Work::Shard(ShardWork::Prepare(_)) => true,
+            Work::ReadRows(_) | Work::Advisory(_) | Work::Locks | Work::Ask(_) | Work::Shard(_) => {
+                false
+            }
+        };
+        let is_write = writes && fragment.finish == Finish::Commit;
+        Self {
+            owner,
+            fragment,
+            is_write,
+            sent: None,
+            doubt: None,
+            types: None,
+            refusals: 0,
+            losses: 0,
+            breaks: 0,
+            give_up,
+            has_rows: false,
+            _memory: memory,
+        }
+    }
+
+    /// Whether the flow was sent to `node`.
+    pub fn is_at(&self, node: NodeId) -> bool {
+        self.sent.is_some_and(|sent| sent.to == node)
+    }
+
+    /// Whether the next leader can determine if the flow has committed.
+    pub fn can_be_asked_for(&self) -> bool {
+        let is_bound = self.sent.is_some_and(|sent| sent.term.is_some()) || self.doubt.is_some();
+        self.is_write && is_bound && !self.has_rows
+    }
+
+    /// Marks the flow's outcome as unknown until the next leader reports it.
+    pub fn mark_in_doubt(&mut self, now: Nanos) {
+        self.doubt = self.doubt.or(self.sent.and_then(|sent| sent.term));
+        self.give_up = now + LEADER_WAIT_NS;
+    }
+
+    /// Decodes a leader's rows and reserves memory for them until the client consumes them.
+    ///
+    /// # Errors
+    /// `XX000` for malformed rows; `53200` if the memory budget is exhausted. The rows of a write are
+    /// never refused: the write has happened, and its leader had budgeted for them.
+    fn deliver(&mut self, rows: Rows, mut memory: Share) -> Result<Delivery> {
+        self.has_rows = true;
+        let credit = rows.size_bytes();
+        let batch = match rows {
+            Rows::Local(batch) => batch,
+            Rows::Remote { count, bytes } => {
+                let work = &self.fragment.work;
+                let types = self.types.get_or_insert_with(|| types_of(work));
+                contain("input of values", || columns::decode(types, count, &bytes))?
+            }
+        };
+        if self.is_write {
+            memory.count(batch.size_bytes());
+        } else {
+            memory.resize(batch.size_bytes())?;
+        }
+        Ok(Delivery { batch, credit, memory })
+    }
+}
+
+impl Gateway {
+    /// Handles the reply to a query for the outcome of a write that was sent to a former leader.
+    fn told(&mut self, context: Context<'_>, id: FlowId, reply: Reply) {
+        let flow = self.live.get_mut(&id).expect("the caller looked it up");
+        match (reply, &flow.fragment.work) {
+            (Reply::Finished { commit: Timestamp::MIN, .. }, _) => {
+                phantom_base::mark!("a_write_was_not_committed_by_the_leader_that_was_lost");
+                flow.doubt = None;
+                self.send(context, id);
+            }
+            (Reply::Finished { .. }, Work::Query(_)) => {
+                self.finish(id, News::Failed(unseen_result()));
+            }
+            (Reply::Finished { commit, .. }, _) => {
+                phantom_base::mark!("a_write_was_committed_by_the_leader_that_was_lost");
+                self.finish(id, News::Finished(0, commit));
+            }
+            (Reply::Failed(error), _) => self.finish(id, News::Failed(error)),
+            // The node has not applied its predecessors' entries yet, or no longer leads.
+            _ => self.wait(id, context.now + LOOK_AGAIN_NS / 2),
+        }
+    }
+
+    /// Sends a flow to its leader, or lets it wait for one.
+    pub(super) fn send(&mut self, context: Context<'_>, id: FlowId) {
+        let flow = self.live.get(&id).expect("only live flows are sent");
+        let leader = context.leaders.leader(flow.fragment.group);
+        let of_replica = flow.fragment.staleness.is_some();
+        let leader = if of_replica { self.node } else { leader };
+        let is_here = leader == self.node;
+        if !is_here && (leader == NodeId::NONE || !context.leaders.is_connected(leader)) {
+            self.wait(id, context.now + LOOK_AGAIN_NS);
+            return;
+        }
+        let id = self.rename(id);
+        self.waiting.remove(&id);
+        let flow = self.live.get_mut(&id).expect("it has just got its name");
+        // A Prepare whose leader is lost is never sent again: the coordinator asks for its status.
+        let is_prepare = matches!(flow.fragment.work, Work::Shard(_));
+        let is_bound = flow.is_write && !is_prepare && context.leaders.named_by_all() & TERMS != 0;
+        let term = is_bound.then(|| context.leaders.term(flow.fragment.group));
+        flow.sent = Some(Sent { to: leader, doubt_ends: None, term });
+        flow.fragment.in_term = term.unwrap_or(ANY_TERM);
+        if let Some(lost) = flow.doubt {
+            let Fragment { group, txn, catalog_version, .. } = flow.fragment;
+            let ask = Fragment::autocommit(group, txn, catalog_version, Work::Ask(lost));
+            let ask = ToLeader::Run(Fragment { flow: id, ..ask });
+            self.effects.push_back(if is_here {
+                Effect::Here(group, ask)
+            } else {
+                Effect::Send(leader, Section::Requests, wire::encode_to_leader(&ask, false))
+            });
+            return;
+        }
+        let mut has = None;
+        if !flow.fragment.is_autocommit() {
+            let holder = self.transactions.entry((flow.fragment.txn, flow.fragment.group));
+            let holder = holder.or_insert(Holder { leader, has: None, receipt: None });
+            if std::mem::replace(&mut holder.leader, leader) != leader {
+                holder.has = None;
+            }
+            // A fence has no rows, and leaves the leader's copy as it is.
+            if !matches!(flow.fragment.work, Work::Shard(ShardWork::Fence(_))) {
+                has = holder.has.take();
+            }
+        }
+        if is_here {
+            let fragment = Fragment { flow: id, ..flow.fragment.clone() };
+            self.effects.push_back(Effect::Here(fragment.group, ToLeader::Run(fragment)));
+            return;
+        }
+        let has_tree = match &flow.fragment.work {
+            Work::Query(query) => match &query.call {
+                Call::Local { planned, .. } => {
+                    let sent = self.sent_plans.entry(leader).or_default();
+                    is_unknown(sent, planned.hash, &planned.encoded)
+                }
+                Call::Remote { .. } => true,
+            },
+            _ => false,
+        };
+        let along =
+            wire::Along { tree: has_tree, rows: has != Some(flow.fragment.overlay.revision()) };
+        let message = wire::encode_work(&flow.fragment, id, along);
+        if message.len() + wire::envelope::HEAD_BYTES > MESSAGE_BYTES_MAX {
+            let error = too_large("statement", message.len());
+            self.finish(id, News::Failed(error));
+            return;
+        }
+        self.effects.push_back(Effect::Send(leader, Section::Requests, message));
+    }
+
+    /// Makes a flow wait until `look_again` at the latest. Replies to its earlier attempt are ignored.
+    pub(super) fn wait(&mut self, id: FlowId, look_again: Nanos) {
+        let id = self.rename(id);
+        self.waiting.insert(id);
+        self.look_again = self.look_again.min(look_again);
+    }
+
+    /// Gives a flow that was already sent a new id, so that late replies to the old id are dropped.
+    fn rename(&mut self, id: FlowId) -> FlowId {
+        let flow = self.live.get_mut(&id).expect("only live flows have names");
+        if flow.sent.take().is_none() {
+            return id;
+        }
+        let next = self.next_flow;
+        self.next_flow += 1;
+        self.by_owner.insert(flow.owner, next);
+        let flow = self.live.remove(&id).expect("looked up above");
+        self.live.insert(next, flow);
+        next
+    }
+
+    /// Sends a message to the leader that has a flow, if any.
+    pub(super) fn say(&mut self, id: FlowId, message: ToLeader) {
+        let Some(flow) = self.live.get(&id) else { return };
+        let Some(Sent { to, .. }) = flow.sent else { return };
+        self.effects.push_back(if to == self.node {
+            Effect::Here(flow.fragment.group, message)
+        } else {
+            Effect::Send(to, Section::Requests, wire::encode_to_leader(&message, false))
+        });
+    }
+
+    /// Handles a leader's reply.
+    pub(super) fn reply(&mut self, context: Context<'_>, from: NodeId, id: FlowId, reply: Reply) {
+        // Ignore replies to flows that were cancelled or retried.
+        let Some(flow) = self.live.get_mut(&id) else { return };
+        if !flow.is_at(from) {
+            return;
+        }
+        if flow.doubt.is_some() {
+            return self.told(context, id, reply);
+        }
+        match reply {
+            Reply::Rows(rows) => match flow.deliver(rows, self.memory.share()) {
+                Ok(rows) => self.effects.push_back(Effect::Tell(flow.owner, News::Rows(rows))),
+                Err(error) => {
+                    // Its leader would wait for credit that never comes.
+                    self.say(id, ToLeader::Cancel(id));
+                    self.finish(id, News::Failed(error));
+                }
+            },
+            Reply::Sequences(news) => {
+                self.effects.push_back(Effect::Tell(flow.owner, News::Sequences(news)));
+            }
+            Reply::Finished { count, commit } => self.finish(id, News::Finished(count, commit)),
+            Reply::Kept(kept) => self.finish(id, News::Kept(kept)),
+            Reply::SystemRows(rows) => self.finish(id, News::SystemRows(rows)),
+            Reply::Shard(reply) => self.finish(id, News::Shard(reply)),
+            Reply::Registered(receipt) => {
+                if let Some(holder) =
+                    self.transactions.get_mut(&(flow.fragment.txn, flow.fragment.group))
+                {
+                    holder.receipt = Some(receipt);
+                }
+            }
+            Reply::Failed(error)
+                if error.sqlstate == sqlstate::STATEMENT_COMPLETION_UNKNOWN
+                    && flow.can_be_asked_for() =>
+            {
+                flow.mark_in_doubt(context.now);
+                self.wait(id, context.now);
+            }
+            Reply::Failed(error) => self.finish(id, News::Failed(error)),
+            Reply::NeedPlan => {
+                self.sent_plans.entry(from).or_default().clear();
+                self.send(context, id);
+            }
+            Reply::NotLeader(leader) => {
+                if flow.fragment.staleness.take().is_some() {
+                    // The local replica is too stale and cannot catch up: send the read to the leader.
+                    phantom_base::mark!("a_replica_is_too_old_for_a_read");
+                    self.send(context, id);
+                    return;
+                }
+                flow.refusals += 1;
+                if flow.refusals == 1 {
+                    flow.give_up = context.now + LEADER_WAIT_NS;
+                }
+                if flow.refusals > NOT_LEADER_MAX && leader != NodeId::NONE {
+                    let error = no_leader(flow.fragment.group, flow.is_write);
+                    self.finish(id, News::Failed(error));
+                } else {
+                    // The local replica will soon learn the leader, and the hint may be out of date.
+                    self.wait(id, context.now + LOOK_AGAIN_NS / 2);
+                }
+            }
+        }
+    }
+}
+
+/// The error for a statement that committed, but whose result was lost with its leader.
+fn unseen_result() -> Error {
+    let message = "the statement has committed, but its leader was lost before it told the result";
+    Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message).with_hint("Do not send it again.")
+}
+
+/// The types of the rows that work returns.
+fn types_of(work: &Work) -> Vec<TypeId> {
+    match work {
+        Work::Query(query) => match &query.call {
+            Call::Local { planned, .. } => planned.query.returned_types(),
+            Call::Remote { .. } => Vec::new(),
+        },
+        _ => Vec::new(),
+    }
+}
+
+/// Whether a plan must be sent to a peer, and records it as sent. Peers do not cache large plans.
+fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
+    if tree.len() > PLAN_BYTES_MAX {
+        return true;
+    }
+    if sent.len() >= SENT_PLANS_MAX {
+        sent.clear();
+    }
+    sent.insert(hash)
+}
+
+/// The error for a message that exceeds the size limit between nodes.
+pub fn too_large(what: &str, bytes: usize) -> Error {
+    let message = format!(
+        "the {what} takes {bytes} bytes between nodes; at most {MESSAGE_BYTES_MAX} are sent"
+    );
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        .with_hint("Split it into several statements.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_is_sent_once_unless_it_is_too_large_to_be_kept() {
+        let mut sent = Set::new();
+        let (small, large) = (vec![0; PLAN_BYTES_MAX], vec![0; PLAN_BYTES_MAX + 1]);
+        assert!(is_unknown(&mut sent, 1, &small));
+        assert!(!is_unknown(&mut sent, 1, &small));
+        assert!(is_unknown(&mut sent, 2, &large));
+        assert!(is_unknown(&mut sent, 2, &large));
+        for hash in 0..10_000 {
+            is_unknown(&mut sent, hash, &small);
+            assert!(sent.len() <= SENT_PLANS_MAX);
+        }
+    }
+}

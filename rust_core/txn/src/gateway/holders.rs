@@ -1,0 +1,70 @@
+//! The leaders that may hold locks of this node's transactions, and the messages that release them.
+
+use phantom_base::{GroupId, NodeId};
+use phantom_replication::entry::TxnId;
+use phantom_replication::frame::Section;
+
+use super::{Context, Effect, Gateway, wire};
+use crate::leader::work::{FlowId, Grant, ToLeader};
+
+/// The leader that was given a transaction's last request in one group.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Holder {
+    /// `NONE` once the link to it is gone.
+    pub leader: NodeId,
+    /// The revision of the leader's copy of the transaction's overlay.
+    pub has: Option<u64>,
+    /// The last receipt from this group.
+    pub receipt: Option<Grant>,
+}
+
+impl Gateway {
+    fn holders(&self, txn: TxnId) -> impl Iterator<Item = (GroupId, Holder)> {
+        let all = self.transactions.range((txn, GroupId(0))..=(txn, GroupId(u64::MAX)));
+        all.map(|((_, group), holder)| (*group, *holder))
+    }
+
+    /// Whether a request of a transaction was sent to a group.
+    pub fn has_visited(&self, txn: TxnId, group: GroupId) -> bool {
+        self.transactions.contains_key(&(txn, group))
+    }
+
+    /// The last receipt that a transaction has from a group.
+    pub fn receipt(&self, txn: TxnId, group: GroupId) -> Option<Grant> {
+        self.transactions.get(&(txn, group))?.receipt
+    }
+
+    /// The groups from which a transaction has a receipt, and so may have read.
+    pub fn registered_groups(&self, txn: TxnId) -> impl Iterator<Item = GroupId> {
+        self.holders(txn).filter(|(_, holder)| holder.receipt.is_some()).map(|(group, _)| group)
+    }
+
+    /// Ends a transaction in the groups that `is_over` selects.
+    pub(super) fn end(&mut self, txn: TxnId, is_over: impl Fn(GroupId) -> bool) {
+        for (group, holder) in self.holders(txn).filter(|(of, _)| is_over(*of)).collect::<Vec<_>>()
+        {
+            self.transactions.remove(&(txn, group));
+            self.tell_leader(holder.leader, group, ToLeader::End(group, txn));
+        }
+    }
+
+    /// Rolls a transaction back to a savepoint at its leaders. If a member's release lacks
+    /// savepoints, nothing is sent and the locks stay until the transaction ends.
+    pub(super) fn undo(&mut self, context: Context<'_>, txn: TxnId, from: FlowId) {
+        if context.leaders.named_by_all() & phantom_replication::features::SAVEPOINTS != 0 {
+            for (group, holder) in self.holders(txn).collect::<Vec<_>>() {
+                self.tell_leader(holder.leader, group, ToLeader::Undo(group, txn, from));
+            }
+        }
+    }
+
+    /// Sends a message that needs no reply, unless `leader` is `NONE`.
+    pub(super) fn tell_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
+        if leader == self.node {
+            self.effects.push_back(Effect::Here(group, message));
+        } else if leader != NodeId::NONE {
+            let message = wire::encode_to_leader(&message, false);
+            self.effects.push_back(Effect::Send(leader, Section::Requests, message));
+        }
+    }
+}

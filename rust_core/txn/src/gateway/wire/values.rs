@@ -1,0 +1,228 @@
+//! The CBOR encoding of session settings and errors inside messages.
+
+use minicbor::Decoder;
+use minicbor::data::Type;
+use minicbor::decode::Error as Wrong;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
+use phantom_sql::catalog::Database;
+use phantom_types::vector::SearchSettings;
+use phantom_types::{
+    BytesOutput, DateOrder, DateOutput, Dictionary, EvalContext, IntervalOutput, SessionFormat,
+    TimeZone,
+};
+
+use crate::cbor::{Out, Read, Written, counted, list};
+
+/// The settings of vector searches are sent only if a statement has `hnsw` indexes, which no older peer can have.
+pub fn write_eval(eval: &EvalContext, has_hnsw: bool, out: &mut Out<'_>) -> Written {
+    let output = match eval.format.date_output {
+        DateOutput::Iso => 0,
+        DateOutput::Sql => 1,
+        DateOutput::Postgres => 2,
+        DateOutput::German => 3,
+    };
+    let order = match eval.format.date_order {
+        DateOrder::Mdy => 0,
+        DateOrder::Dmy => 1,
+        DateOrder::Ymd => 2,
+    };
+    // Trailing defaults are omitted, which matches the format of the oldest peers.
+    let interval = match eval.format.interval_output {
+        IntervalOutput::Postgres => 0,
+        IntervalOutput::PostgresVerbose => 1,
+        IntervalOutput::SqlStandard => 2,
+        IntervalOutput::Iso8601 => 3,
+    };
+    let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
+    let database = eval.format.names.database();
+    let hnsw = Some(eval.format.hnsw).filter(|it| has_hnsw && *it != SearchSettings::default());
+    let has_database = database.is_some() || hnsw.is_some();
+    let has_path = path.is_some() || asker.is_some() || has_database;
+    let has_more = eval.format.bytea_output != BytesOutput::Hex || interval != 0 || has_path;
+    out.array(if hnsw.is_some() {
+        12
+    } else if database.is_some() {
+        11
+    } else if asker.is_some() {
+        10
+    } else if has_path {
+        9
+    } else if has_more {
+        8
+    } else {
+        6
+    })?;
+    out.i64(eval.transaction_time)?.i64(eval.statement_time)?.u8(output)?.u8(order)?;
+    out.str(eval.format.time_zone.name())?.i32(eval.format.extra_float_digits)?;
+    if has_more {
+        out.u8(match eval.format.bytea_output {
+            BytesOutput::Hex => 0,
+            BytesOutput::Escape => 1,
+        })?
+        .u8(interval)?;
+    }
+    match path {
+        Some(path) => {
+            out.array(path.len() as u64)?;
+            for schema in path.iter() {
+                out.str(schema)?;
+            }
+        }
+        None if has_path => drop(out.null()?),
+        None => {}
+    }
+    match asker {
+        Some(asker) => drop(out.u32(asker)?),
+        None if has_database => drop(out.null()?),
+        None => {}
+    }
+    if has_database {
+        out.encode(database)?;
+    }
+    if let Some(SearchSettings { ef_search, max_scan_tuples, uses_index }) = hnsw {
+        out.encode((ef_search, max_scan_tuples, uses_index))?;
+    }
+    Ok(())
+}
+
+pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
+    let fields = counted(input)?;
+    if ![6, 8, 9, 10, 11, 12].contains(&fields) {
+        return Err(Wrong::message(format!("settings of {fields} fields")));
+    }
+    let (transaction_time, statement_time) = (input.i64()?, input.i64()?);
+    let date_output = match input.u8()? {
+        0 => DateOutput::Iso,
+        1 => DateOutput::Sql,
+        2 => DateOutput::Postgres,
+        3 => DateOutput::German,
+        other => return Err(Wrong::message(format!("date output {other}"))),
+    };
+    let date_order = match input.u8()? {
+        0 => DateOrder::Mdy,
+        1 => DateOrder::Dmy,
+        2 => DateOrder::Ymd,
+        other => return Err(Wrong::message(format!("date order {other}"))),
+    };
+    let zone = input.str()?;
+    let time_zone =
+        TimeZone::from_setting(zone).ok_or_else(|| Wrong::message(format!("time zone {zone}")))?;
+    let extra_float_digits = input.i32()?;
+    let bytea_output = match if fields > 6 { input.u8()? } else { 0 } {
+        0 => BytesOutput::Hex,
+        1 => BytesOutput::Escape,
+        other => return Err(Wrong::message(format!("output of bytes {other}"))),
+    };
+    let interval_output = match if fields > 6 { input.u8()? } else { 0 } {
+        0 => IntervalOutput::Postgres,
+        1 => IntervalOutput::PostgresVerbose,
+        2 => IntervalOutput::SqlStandard,
+        3 => IntervalOutput::Iso8601,
+        other => return Err(Wrong::message(format!("output of intervals {other}"))),
+    };
+    let has_path = fields > 8 && input.datatype()? != Type::Null;
+    let path = if has_path {
+        Some(list(input, |input| Ok(input.str()?.to_owned()))?.into())
+    } else {
+        None
+    };
+    if fields > 8 && path.is_none() {
+        input.null()?;
+    }
+    let mut asker = None;
+    if fields > 9 && input.datatype()? != Type::Null {
+        asker = Some(input.u32()?);
+    } else if fields > 9 {
+        input.null()?;
+    }
+    let database = if fields > 10 { input.decode()? } else { None };
+    let hnsw = if fields > 11 { read_hnsw(input)? } else { SearchSettings::default() };
+    Ok(EvalContext {
+        transaction_time,
+        statement_time,
+        format: Arc::new(SessionFormat {
+            date_output,
+            date_order,
+            time_zone,
+            extra_float_digits,
+            interval_output,
+            bytea_output,
+            hnsw,
+            names: Dictionary::default().along(path).asked_by(asker).in_database(database),
+        }),
+        // For any other database, the leader fills in the name from its catalog.
+        database: Database::first_name(),
+        server_version: phantom_sql::settings::version_text(),
+        meter: phantom_types::Meter::default(),
+        draws: phantom_types::Draws::default(),
+    })
+}
+
+fn read_hnsw(input: &mut Decoder<'_>) -> Read<SearchSettings> {
+    let (ef_search, max_scan_tuples, uses_index) = input.decode()?;
+    Ok(SearchSettings { ef_search, max_scan_tuples, uses_index })
+}
+
+pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
+    let severity = match error.severity {
+        Severity::Notice => 0,
+        Severity::Warning => 1,
+        Severity::Error => 2,
+        Severity::Fatal => 3,
+        Severity::Info => 4,
+    };
+    // Without a source location, use the format of the oldest peers.
+    let has_place = !error.place.file.is_empty();
+    out.array(if has_place { 14 } else { 11 })?
+        .u8(severity)?
+        .str(error.sqlstate.as_str())?
+        .str(&error.message)?;
+    out.str(&error.detail)?.str(&error.hint)?.u32(error.position)?.str(&error.schema)?;
+    out.str(&error.table)?.str(&error.column)?.str(&error.data_type)?;
+    out.str(&error.constraint)?;
+    if has_place {
+        out.str(&error.place.file)?.u32(error.place.line)?.str(&error.place.routine)?;
+    }
+    Ok(())
+}
+
+pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
+    // The oldest peers send no source location.
+    let has_place = match counted(input)? {
+        11 => false,
+        14 => true,
+        found => return Err(Wrong::message(format!("an error of {found} fields"))),
+    };
+    let severity = match input.u8()? {
+        0 => Severity::Notice,
+        1 => Severity::Warning,
+        2 => Severity::Error,
+        3 => Severity::Fatal,
+        4 => Severity::Info,
+        other => return Err(Wrong::message(format!("severity {other}"))),
+    };
+    let code = input.str()?;
+    let sqlstate =
+        SqlState::parse(code).ok_or_else(|| Wrong::message(format!("SQLSTATE {code}")))?;
+    Ok(Error::from_fields(ErrorFields {
+        severity,
+        sqlstate,
+        message: input.str()?.to_owned(),
+        detail: input.str()?.to_owned(),
+        hint: input.str()?.to_owned(),
+        context: String::new(),
+        position: input.u32()?,
+        schema: input.str()?.to_owned(),
+        table: input.str()?.to_owned(),
+        column: input.str()?.to_owned(),
+        data_type: input.str()?.to_owned(),
+        constraint: input.str()?.to_owned(),
+        place: if has_place { read_place(input)? } else { Place::default() },
+    }))
+}
+
+fn read_place(input: &mut Decoder<'_>) -> Read<Place> {
+    let file = input.str()?.to_owned().into();
+    Ok(Place { file, line: input.u32()?, routine: input.str()?.to_owned().into() })
+}

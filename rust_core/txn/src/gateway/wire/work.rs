@@ -1,0 +1,202 @@
+//! The CBOR encoding of a request's operation: queries with parameters, system rows, commits and
+//! locks.
+
+use minicbor::Decoder;
+use minicbor::data::Type;
+use minicbor::decode::Error as Wrong;
+use phantom_base::Term;
+use phantom_base::sync::Arc;
+use phantom_mvcc::Mode;
+use phantom_replication::entry::BoundTable;
+use phantom_types::{Datum, format};
+
+use super::shards::{read_request, write_request};
+use super::values::{read_eval, write_eval};
+use crate::cbor::{
+    Out, Read, Written, counted, expect_fields, list, maybe, read_mode, write_list, write_maybe,
+};
+use crate::leader::work::{Advisory, AdvisoryAsk, Call, Expected, Query, RowPut, RowSpan, Work};
+
+pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
+    match work {
+        Work::Query(query) => {
+            out.array(6)?.u8(0)?.bool(query.is_point)?;
+            write_call(&query.call, has_tree, out)?;
+            let has_hnsw = matches!(&query.call, Call::Local { planned, .. }
+                if planned.tables.iter().any(|table| table.has_hnsw()));
+            write_eval(&query.eval, has_hnsw, out)
+        }
+        Work::Commit(tables) => write_tables(tables, out.array(2)?.u8(3)?),
+        Work::Shard(work) => write_request(work, out.array(2)?.u8(7)?),
+        Work::Locks => out.array(1)?.u8(5).map(|_| ()),
+        Work::Ask(term) => out.array(2)?.u8(6)?.u64(term.0).map(|_| ()),
+        Work::Advisory(Advisory { beside, ask }) => {
+            out.array(3)?.u8(4)?;
+            write_maybe(beside.as_ref().map(<[u8; 16]>::as_slice), out)?;
+            match ask {
+                AdvisoryAsk::Take { key, mode, waits } => {
+                    out.array(3)?.bytes(key)?.u8(*mode as u8)?.bool(*waits).map(|_| ())
+                }
+                AdvisoryAsk::Leave(locks) => {
+                    out.array(1)?;
+                    write_left(locks, out)
+                }
+            }
+        }
+        Work::ReadRows(spans) => {
+            out.array(2)?.u8(1)?.array(spans.len() as u64)?;
+            for span in spans {
+                out.array(2)?.u64(span.relation)?;
+                write_maybe(span.key.as_deref(), out)?;
+            }
+            Ok(())
+        }
+        Work::WriteRows(puts) => {
+            out.array(2)?.u8(2)?.array(puts.len() as u64)?;
+            for put in puts {
+                out.array(4)?.u64(put.relation)?.bytes(&put.key)?;
+                write_maybe(put.value.as_deref(), out)?;
+                match &put.expected {
+                    Expected::Anything => out.null().map(|_| ())?,
+                    Expected::Version(version) => out.u64(*version).map(|_| ())?,
+                    Expected::Row(row) => write_maybe(row.as_deref(), out.array(1)?)?,
+                    Expected::Held(row) => out.array(2)?.bytes(row)?.null().map(|_| ())?,
+                    Expected::Unused => out.array(0).map(|_| ())?,
+                }
+            }
+            Ok(())
+        }
+    }
+}
+
+fn write_call(call: &Call, has_tree: bool, out: &mut Out<'_>) -> Written {
+    match call {
+        Call::Local { planned, parameters } => {
+            out.bytes(&planned.hash.to_be_bytes())?;
+            write_maybe(has_tree.then_some(&*planned.encoded), out)?;
+            out.array(parameters.len() as u64)?;
+            for value in encode_values(parameters) {
+                write_maybe(value.as_deref(), out)?;
+            }
+        }
+        Call::Remote { hash, tree, parameters } => {
+            out.bytes(&hash.to_be_bytes())?;
+            write_maybe(tree.as_deref().filter(|_| has_tree), out)?;
+            out.array(parameters.len() as u64)?;
+            for value in parameters {
+                write_maybe(value.as_deref(), out)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
+    let fields = counted(input)?;
+    Ok(match (input.u8()?, fields) {
+        (0, 6) => {
+            let is_point = input.bool()?;
+            let hash = input.bytes()?.try_into().map_err(|_| Wrong::message("a plan's hash"))?;
+            let hash = u128::from_be_bytes(hash);
+            let tree = maybe(input, |input| input.bytes().map(Arc::from))?;
+            let value = |input: &mut Decoder<'_>| maybe(input, |input| Ok(input.bytes()?.to_vec()));
+            let call = Call::Remote { hash, tree, parameters: list(input, value)? };
+            Work::Query(Box::new(Query { is_point, call, eval: read_eval(input)?, defers: false }))
+        }
+        (1, 2) => Work::ReadRows(list(input, |input| {
+            expect_fields(input, 2)?;
+            let relation = input.u64()?;
+            Ok(RowSpan { relation, key: maybe(input, |input| Ok(input.bytes()?.to_vec()))? })
+        })?),
+        (2, 2) => Work::WriteRows(list(input, |input| {
+            expect_fields(input, 4)?;
+            Ok(RowPut {
+                relation: input.u64()?,
+                key: input.bytes()?.to_vec(),
+                value: maybe(input, |input| Ok(input.bytes()?.to_vec()))?,
+                expected: maybe(input, read_expected)?.unwrap_or(Expected::Anything),
+            })
+        })?),
+        (3, 2) => Work::Commit(read_tables(input)?),
+        (7, 2) => Work::Shard(read_request(input)?),
+        (5, 1) => Work::Locks,
+        (6, 2) => Work::Ask(Term(input.u64()?)),
+        (4, 3) => {
+            let beside = maybe(input, |input| Ok(input.bytes()?.try_into()))?.transpose();
+            let beside = beside.map_err(|_| Wrong::message("a transaction's id"))?;
+            let ask = match counted(input)? {
+                3 => AdvisoryAsk::Take {
+                    key: input.bytes()?.to_vec(),
+                    mode: read_mode(input)?,
+                    waits: input.bool()?,
+                },
+                1 => AdvisoryAsk::Leave(read_left(input)?),
+                fields => return Err(Wrong::message(format!("{fields} fields of locks"))),
+            };
+            Work::Advisory(Advisory { beside, ask })
+        }
+        (tag, _) => return Err(Wrong::message(format!("work {tag} of {fields} fields"))),
+    })
+}
+
+pub fn write_tables(tables: &[BoundTable], out: &mut Out<'_>) -> Written {
+    write_list(tables, out, |table, out| out.array(2)?.u32(table.oid)?.u32(table.version).map(drop))
+}
+
+pub fn read_tables(input: &mut Decoder<'_>) -> Read<Vec<BoundTable>> {
+    list(input, |input| {
+        expect_fields(input, 2)?;
+        Ok(BoundTable { oid: input.u32()?, version: input.u32()? })
+    })
+}
+
+fn read_expected(input: &mut Decoder<'_>) -> Read<Expected> {
+    if input.datatype()? != Type::Array {
+        return Ok(Expected::Version(input.u64()?));
+    }
+    let fields = counted(input)?;
+    if fields == 0 {
+        return Ok(Expected::Unused);
+    }
+    let row = maybe(input, |input| Ok(input.bytes()?.to_vec()))?;
+    match (fields, row) {
+        (1, row) => Ok(Expected::Row(row)),
+        (2, Some(row)) => {
+            input.null()?;
+            Ok(Expected::Held(row))
+        }
+        _ => Err(Wrong::message(format!("what is expected in {fields} fields"))),
+    }
+}
+
+/// Encodes advisory locks to release: each full key, with the mode to downgrade to or null.
+pub fn write_left(locks: &[(Vec<u8>, Option<Mode>)], out: &mut Out<'_>) -> Written {
+    out.array(locks.len() as u64)?;
+    for (key, left) in locks {
+        out.array(2)?.bytes(key)?;
+        match left {
+            Some(mode) => out.u8(*mode as u8)?,
+            None => out.null()?,
+        };
+    }
+    Ok(())
+}
+
+pub fn read_left(input: &mut Decoder<'_>) -> Read<Vec<(Vec<u8>, Option<Mode>)>> {
+    list(input, |input| {
+        expect_fields(input, 2)?;
+        Ok((input.bytes()?.to_vec(), maybe(input, read_mode)?))
+    })
+}
+
+/// Encodes parameter values in PostgreSQL's binary format.
+pub fn encode_values(values: &[Datum]) -> Vec<Option<Vec<u8>>> {
+    let encode = |value: &Datum| {
+        (!value.is_null()).then(|| {
+            let mut bytes = Vec::new();
+            format::write_binary(value, &mut bytes);
+            bytes
+        })
+    };
+    values.iter().map(encode).collect()
+}

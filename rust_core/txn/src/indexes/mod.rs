@@ -1,0 +1,319 @@
+//! The search indexes of this node's replicas: one for each shard of a table with a search mapping.
+//!
+//! This module only schedules. `phantom_index` keeps an index equal to its rows and searches it, on workers. An index
+//! is refreshed when a search needs that, and otherwise once a second.
+//!
+//! ```text
+//! watcher  notes written keys as batches are applied     searches  requests of the control plane, points in time
+//! vectors  the `hnsw` indexes, which are scheduled on their own
+//! ```
+
+mod searches;
+mod vectors;
+mod watcher;
+
+use std::path::{Path, PathBuf};
+
+use phantom_base::panics::contain;
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, Map, Nanos, Result, Set};
+use phantom_index::derived::{Files, Generation, Index, Replacement, remove_files_except};
+use phantom_index::search::{Documents, TextBody};
+use phantom_mvcc::key::{RelationId, group_of_set};
+use phantom_mvcc::{Horizon, Overlay, Reader};
+use phantom_replication::Replication;
+use phantom_runtime::{Mailbox, Pool, Runtime};
+use phantom_sql::catalog::Table;
+use phantom_sql::execute::layout_of;
+use phantom_vfs::Vfs;
+
+use self::searches::Searches;
+pub use self::vectors::VectorIndexes;
+pub use self::watcher::Watcher;
+use crate::answers;
+use crate::catalog::Catalog;
+
+/// The folder of the segment files, in the data directory.
+const FOLDER: &str = "indexes";
+/// The time between two looks at all indexes.
+const LOOK_EVERY_NS: Nanos = 200_000_000;
+/// The time between two refreshes that no search has asked for.
+const REFRESH_EVERY_NS: Nanos = 1_000_000_000;
+/// A merge that has failed, as on a full disk, is not tried again for this long.
+const RETRY_NS: Nanos = 30_000_000_000;
+
+/// What a job reports. It names its index by an `Arc` that ends the job when the index is closed.
+enum Done {
+    Refresh(Arc<RelationId>, Reader, Result<Generation<TextBody>>),
+    Maintenance(Arc<RelationId>, Result<Replacement<TextBody>>),
+    Search(u64, Result<Vec<u8>>),
+}
+
+/// A table, and the format of its indexes.
+type Indexed = (Arc<Table>, Arc<Documents>);
+
+/// The index of one shard.
+struct Open {
+    relation: Arc<RelationId>,
+    table: Arc<Table>,
+    format: Arc<Documents>,
+    index: Index<TextBody>,
+    next_refresh: Nanos,
+    next_maintenance: Nanos,
+    /// The number of refreshes in a row that have failed.
+    failures: u32,
+}
+
+/// What indexes need of their node.
+#[derive(Clone)]
+pub struct Surroundings {
+    /// The disk.
+    pub fs: Arc<dyn Vfs>,
+    /// Keeps the versions that jobs read.
+    pub horizon: Arc<Horizon>,
+    /// The applied catalog.
+    pub catalog: Catalog,
+    /// The workers.
+    pub runtime: Arc<Runtime>,
+    /// The clock of deadlines.
+    pub clock: Arc<dyn Clock>,
+    /// The observer that was given to replication.
+    pub watcher: Watcher,
+}
+
+/// All indexes of a node.
+pub struct Indexes {
+    node: Surroundings,
+    dir: PathBuf,
+    open: Map<RelationId, Open>,
+    /// The tables with a valid mapping by OID, as of a version of the catalog.
+    tables: (u64, Map<u32, Indexed>),
+    searches: Searches,
+    done: Mailbox<Done>,
+    next_look: Nanos,
+    /// Whether files of indexes that no longer exist may be left.
+    needs_sweep: bool,
+}
+
+fn format_of(table: &Table) -> Option<Result<Documents>> {
+    let mapping = table.search_mapping.as_deref().filter(|_| table.is_distributed())?;
+    Some(Documents::new(mapping, layout_of(table)))
+}
+
+impl Indexes {
+    /// No index is open yet. `dir` is the data directory.
+    pub fn new(node: Surroundings, dir: &Path) -> Self {
+        let needs_sweep =
+            node.fs.list(dir).is_ok_and(|names| names.iter().any(|name| name == FOLDER));
+        Self {
+            done: node.runtime.mailbox(),
+            node,
+            dir: dir.join(FOLDER),
+            open: Map::new(),
+            tables: (0, Map::new()),
+            searches: Searches::default(),
+            next_look: 0,
+            needs_sweep,
+        }
+    }
+
+    /// Takes the workers' results and starts what is due. Searches that have ended are appended to `ended`.
+    ///
+    /// Only searches set a timer: replication polls a few times a second anyway.
+    pub fn poll(&mut self, replication: &Replication, now: Nanos, ended: &mut Vec<(u64, Vec<u8>)>) {
+        for done in self.done.take() {
+            self.on_done(done, replication, now);
+        }
+        if now >= self.next_look {
+            self.next_look = now + LOOK_EVERY_NS;
+            self.follow_catalog(replication);
+            self.searches.drop_expired_pins(now);
+            for relation in self.open.keys().copied().collect::<Vec<_>>() {
+                self.look_at(relation, replication, now);
+            }
+        }
+        self.advance_searches(replication, now);
+        ended.extend(self.searches.take_ended());
+    }
+
+    /// Opens and closes indexes to match the catalog and the local replicas.
+    fn follow_catalog(&mut self, replication: &Replication) {
+        let catalog = self.node.catalog.snapshot();
+        if self.tables.0 != catalog.version() {
+            let before = std::mem::take(&mut self.tables.1);
+            let tables = catalog.tables().filter_map(|table| {
+                let known = before.get(&table.oid).filter(|(it, _)| it.version == table.version);
+                let format =
+                    known.map(|it| it.1.clone()).or_else(|| format_of(table)?.ok().map(Arc::new));
+                Some((table.oid, (Arc::clone(table), format?)))
+            });
+            self.tables = (catalog.version(), tables.collect());
+        }
+        let (tables, watcher, count) = (&self.tables.1, &self.node.watcher, self.open.len());
+        self.open.retain(|relation, open| {
+            let same = tables.get(&open.table.oid).filter(|(table, format)| {
+                table.storage_id == relation.number && format.extends(&open.format)
+            });
+            let is_here = watcher.is_watched(*relation)
+                && replication.is_readable(group_of_set(relation.set));
+            match same.filter(|_| is_here) {
+                Some(newest) => (open.table, open.format) = newest.clone(),
+                None => watcher.unwatch(*relation),
+            }
+            same.is_some() && is_here
+        });
+        self.needs_sweep |= self.open.len() < count;
+        for (table, format) in tables.values() {
+            for set in table.sets().filter(|set| replication.is_readable(group_of_set(*set))) {
+                let relation = RelationId { set, number: table.storage_id };
+                self.open.entry(relation).or_insert_with(|| {
+                    let applied = self.node.horizon.newest_applied(group_of_set(set));
+                    let notes = watcher.watch(relation, applied.unwrap_or_default());
+                    let files = Files::new(Arc::clone(&self.node.fs), &self.dir, relation);
+                    let (table, format, index) =
+                        (table.clone(), format.clone(), Index::new(files, notes));
+                    Open {
+                        relation: Arc::new(relation),
+                        table,
+                        format,
+                        index,
+                        next_refresh: 0,
+                        next_maintenance: 0,
+                        failures: 0,
+                    }
+                });
+            }
+        }
+        if std::mem::take(&mut self.needs_sweep) {
+            let (fs, dir) = (Arc::clone(&self.node.fs), self.dir.clone());
+            let kept: Set<RelationId> = self.open.keys().copied().collect();
+            self.node
+                .runtime
+                .submit(Pool::Index, Box::new(move || remove_files_except(&*fs, &dir, &kept)));
+        }
+    }
+
+    /// A reader at the newest timestamp that an index of this relation can have.
+    fn reader(&self, relation: RelationId, replication: &Replication) -> Reader {
+        let reading = self.node.horizon.read_settled(group_of_set(relation.set));
+        Reader::new(Arc::clone(replication.engine()), reading)
+    }
+
+    fn look_at(&mut self, relation: RelationId, replication: &Replication, now: Nanos) {
+        let reader = self.reader(relation, replication);
+        let Some(open) = self.open.get(&relation) else { return };
+        if !open.index.wants_refresh(reader.sight()) {
+            if open.index.current(reader.sight()).is_some() {
+                self.maintain(relation, &reader, replication, now);
+            }
+        } else if now >= open.next_refresh || open.failures == 0 && open.index.is_refresh_urgent() {
+            self.refresh(relation, reader, now);
+        }
+    }
+
+    /// Starts a refresh, unless the shard has a newer mapping than this node's catalog.
+    fn refresh(&mut self, relation: RelationId, reader: Reader, now: Nanos) {
+        let Some(open) = self.open.get_mut(&relation) else { return };
+        let in_shard =
+            self.node.catalog.schema_version(relation.set, open.table.oid, &Overlay::default());
+        if in_shard > Some(open.table.version) {
+            return;
+        }
+        open.next_refresh = now + REFRESH_EVERY_NS;
+        let aborted = self.node.horizon.aborted(group_of_set(relation.set));
+        let mut job = open.index.refresh(Arc::clone(&open.format), reader, &aborted);
+        // A comparison of all rows may take long; merges must not hold any other refresh up.
+        let pool = if job.is_scan() { Pool::Index } else { Pool::Sql };
+        let (index, done) = (Arc::downgrade(&open.relation), self.done.clone());
+        self.node.runtime.submit_turns_to(
+            pool,
+            Box::new(move || {
+                let Some(index) = index.upgrade() else { return false };
+                let Some(result) = contain("index build", || job.step()).transpose() else {
+                    return true;
+                };
+                done.post(Done::Refresh(index, job.reader().clone(), result));
+                false
+            }),
+        );
+    }
+
+    /// Starts a merge if one is due. `reader` sees the rows of the newest generation.
+    fn maintain(
+        &mut self,
+        relation: RelationId,
+        reader: &Reader,
+        replication: &Replication,
+        now: Nanos,
+    ) {
+        let Some(open) = self.open.get_mut(&relation) else { return };
+        if now < open.next_maintenance || replication.disk().is_short() {
+            return;
+        }
+        let Some(mut job) = open.index.maintain(&open.format, reader, now) else { return };
+        let (index, done) = (Arc::downgrade(&open.relation), self.done.clone());
+        self.node.runtime.submit_turns_to(
+            Pool::Index,
+            Box::new(move || {
+                let Some(index) = index.upgrade() else { return false };
+                let Some(result) = contain("index build", || job.step()).transpose() else {
+                    return true;
+                };
+                done.post(Done::Maintenance(index, result));
+                false
+            }),
+        );
+    }
+
+    /// The index that a job has worked for, unless it was closed meanwhile.
+    fn index_of(&mut self, job: &Arc<RelationId>) -> Option<&mut Open> {
+        let open = self.open.get_mut(job).filter(|open| Arc::ptr_eq(&open.relation, job));
+        self.needs_sweep |= open.is_none();
+        open.filter(|_| self.node.watcher.is_watched(**job))
+    }
+
+    fn on_done(&mut self, done: Done, replication: &Replication, now: Nanos) {
+        match done {
+            Done::Search(token, result) => self.searches.end(token, result),
+            Done::Refresh(relation, reader, result) => {
+                let Some(open) = self.index_of(&relation) else { return };
+                let error = result.as_ref().err().cloned();
+                open.index.finish_refresh(result.ok(), now);
+                open.failures = error.as_ref().map_or(0, |_| open.failures.saturating_add(1));
+                if let Some(error) = error {
+                    // The next refresh scans all rows, and may fail at the same one.
+                    open.next_refresh =
+                        now + RETRY_NS.min(REFRESH_EVERY_NS << open.failures.min(8));
+                    return self.searches.fail_all(*relation, &error);
+                }
+                self.start_searches(*relation, &reader, now);
+                self.maintain(*relation, &reader, replication, now);
+            }
+            Done::Maintenance(relation, result) => {
+                let Some(open) = self.index_of(&relation) else { return };
+                open.next_maintenance = if result.is_ok() { now } else { now + RETRY_NS };
+                open.index.finish_maintenance(result.ok());
+                self.look_at(*relation, replication, now);
+            }
+        }
+    }
+
+    /// The state of all indexes, as CBOR: [[group, table, is ready, documents, deleted, segments, bytes, bad
+    /// documents]..].
+    pub fn status(&mut self, replication: &Replication) -> Vec<u8> {
+        self.follow_catalog(replication);
+        let rows = self.open.iter().map(|(relation, open)| {
+            let generation = open.index.generation();
+            let parts = generation.map_or(&[][..], |generation| &generation.parts);
+            let live: usize = parts.iter().map(phantom_index::derived::Part::live_count).sum();
+            let segments = parts.iter().map(|part| &part.segment);
+            let deleted = segments.clone().map(|it| it.row_count()).sum::<usize>() - live;
+            let bytes: usize = segments.clone().map(|it| it.size_bytes()).sum();
+            let bad: u64 = segments.map(|it| it.body().bad_documents()).sum();
+            let group = group_of_set(relation.set).0;
+            (group, open.table.oid, generation.is_some(), live, deleted, parts.len(), bytes, bad)
+        });
+        let rows: Vec<_> = rows.collect();
+        answers::encode_ok(|out| out.encode(&rows).map(drop))
+    }
+}

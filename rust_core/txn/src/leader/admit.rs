@@ -1,0 +1,550 @@
+//! Admission of requests: barriers for reads, latches for writes, then the lookup of rows.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Term, Timestamp, sqlstate};
+use phantom_lsm::Cached;
+use phantom_mvcc::{Asked, Reader, Reads, View};
+use phantom_sql::bound::WhenTaken;
+use phantom_sql::execute::{StoredRow, concurrent_update};
+use phantom_types::Share;
+
+use super::active::{Blocker, Fetch, Job, Stage, Task, Worked};
+use super::rows::{self, Wanted};
+use super::shards::lost_registration;
+use super::shared::stale_schema;
+use super::transactions::advisory::lost_advisory_locks;
+use super::transactions::locks::not_available;
+use super::transactions::schema::WRITER;
+use super::transactions::snapshots::StorageCheck;
+use super::turns::cancelled;
+use super::work::Level;
+use super::work::{Advisory, AdvisoryAsk, ShardWork};
+use super::{Context, Effect, GroupLeader, Refusal, RequestId, point};
+
+impl GroupLeader {
+    pub(super) fn begin(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let group = self.group;
+        let active = self.get(request);
+        if let Job::Point(job) = &active.job
+            && let Err(error) = active.held.resize(job.size_bytes())
+        {
+            self.fail(context, request, error);
+            return;
+        }
+        let (snapshot, has_snapshot) = (active.scope.read_ts, active.scope.has_snapshot());
+        let has_snapshot = has_snapshot && active.scope.keeps();
+        let reads_rows = !matches!(active.job, Job::WriteRows(_) | Job::Advisory(_));
+        match &active.job {
+            Job::Shard(_) => return self.begin_shard_work(context, request),
+            Job::Point(job) if job.is_outside(phantom_mvcc::key::set_of_group(group)) => {
+                return self.fail(context, request, misrouted());
+            }
+            Job::Steps(job) if job.tables().iter().any(|table| table.is_distributed()) => {
+                return self.fail(context, request, misrouted());
+            }
+            // The snapshot may come from another node's clock.
+            _ if snapshot.is_some_and(|at| !context.replica.observe(at)) => {
+                return self.send_away(context, request);
+            }
+            _ => {}
+        }
+        if let Some(at) = snapshot.filter(|_| has_snapshot && reads_rows)
+            && !self.take_snapshot(context, request, at)
+        {
+            self.fail(context, request, snapshot_too_old());
+            return;
+        }
+        match &self.get(request).job {
+            Job::OfNewer(_) => {
+                self.get(request).stage = Stage::Catalog;
+                context.effects.push_back(Effect::Catalog(group, request));
+            }
+            Job::Blocked(_, blocker) => {
+                let blocker = blocker.clone();
+                self.block(context, request, blocker);
+            }
+            Job::WantsValues(..) => self.draw_values(context, request),
+            // Lock first, so that the transaction's snapshot includes all commits made before it got the
+            // lock.
+            Job::Advisory(_) => self.latch(context, request),
+            _ if has_snapshot && snapshot.is_none() => {
+                self.ask_barrier(context, request, Stage::Snapshot);
+            }
+            Job::Point(job) if job.wants_keys() => self.find_keys(context, request),
+            job if job.takes_latches_first() => self.latch(context, request),
+            _ => self.ask_barrier(context, request, Stage::Barrier),
+        }
+    }
+
+    pub(super) fn ask_barrier(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        stage: Stage,
+    ) {
+        let active = self.get(request);
+        active.stage = stage;
+        context.effects.push_back(match active.scope.staleness {
+            Some(staleness) => Effect::Replica(self.group, request, staleness),
+            None => Effect::Barrier(self.group, request),
+        });
+    }
+
+    /// Gives a request's task to a worker.
+    pub(super) fn give(&mut self, context: &mut Context<'_>, request: RequestId, task: Task) {
+        self.get(request).stage = Stage::Working;
+        context.effects.push_back(Effect::Work(self.group, request, task));
+    }
+
+    /// Ends a request that replication refused. The request had no effect.
+    pub(super) fn refused(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        refusal: Refusal,
+    ) {
+        self.note_logged(request, false);
+        match refusal {
+            Refusal::NotLeader => self.send_away(context, request),
+            Refusal::NoSpace(free_space) => self.no_space(context, request, &free_space),
+            Refusal::Failed(error) => self.fail(context, request, error),
+        }
+    }
+
+    /// Parks a request until a blocker has gone.
+    pub(super) fn block(&mut self, context: &mut Context<'_>, request: RequestId, on: Blocker) {
+        // Locks that are taken before the prepared parts are restored could conflict with theirs.
+        let is_early = !self.is_ready && matches!(on, Blocker::Schema(_));
+        if self.term.is_none() || is_early || self.has_lost_its_transaction(request) {
+            return self.outlived(context, request);
+        }
+        self.get(request).stage = Stage::Blocked;
+        match on {
+            Blocker::Clock => {
+                self.unstamped.push(request);
+                context.shared.awaits_stamps = true;
+            }
+            Blocker::Schema(key) => {
+                self.accompany(request);
+                let owner = self.get(request).scope.owner;
+                match self.admissions.lock(request, owner, vec![(key, WRITER)]) {
+                    Asked::Held => self.freed.push_back(request),
+                    Asked::Waits => self.begin_to_wait(context, request),
+                    Asked::Deadlock => self.fail(context, request, deadlock()),
+                }
+            }
+        }
+    }
+
+    /// Resumes a request whose blocker has gone.
+    pub(super) fn unblocked(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let active = self.get(request);
+        active.waits_until = None;
+        match active.job {
+            Job::Steps(_) | Job::Shard(_) => self.draw_values(context, request),
+            _ => self.start_query(context, request, Ok(())),
+        }
+    }
+
+    /// Starts a query that has waited for the catalog or a blocker, unless the wait has failed.
+    pub(super) fn start_query(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        result: Result<(), Error>,
+    ) {
+        let active = self.get(request);
+        let (origin, own, owner) = (active.origin, Arc::clone(&active.overlay), active.scope.owner);
+        let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
+        let (Job::OfNewer(query) | Job::Blocked(query, _)) = job else {
+            unreachable!("only such a request waits to start")
+        };
+        let locks = self.schema_locks_for(owner);
+        match result.and_then(|()| point::query_job(context, *query, &own, locks)) {
+            Ok(Some(job)) => {
+                self.get(request).job = job;
+                self.begin(context, request);
+            }
+            // The gateway sends it all again, with the plan.
+            Ok(None) => {
+                drop(self.end(request));
+                context.reply(origin, super::Reply::NeedPlan);
+            }
+            Err(error) => self.fail(context, request, error),
+        }
+    }
+
+    /// Resumes a request whose barrier has opened at `stamp`.
+    pub(super) fn opened(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        stamp: Timestamp,
+        term: Term,
+    ) {
+        if !self.is_ready && context.shared.horizon.has_prepared(self.group) {
+            // Any barrier of this term proves what its first one does, and no read may pass a prepared part.
+            self.became_ready(context, term);
+        }
+        let has_prepared = !self.shards.prepared.is_empty();
+        let active = self.get(request);
+        match std::mem::replace(&mut active.stage, Stage::Barrier) {
+            Stage::Confirm(result) if active.latched_in == Some(term) => {
+                self.answer(context, request, result, Timestamp::MIN);
+            }
+            Stage::Confirm(_) => self.outlived(context, request),
+            Stage::Snapshot => {
+                if self.take_snapshot(context, request, stamp) {
+                    self.begin(context, request);
+                } else {
+                    self.send_away(context, request);
+                }
+            }
+            Stage::Barrier => {
+                let reads = active.job.reads().expect("only reads ask for such a barrier");
+                if active.scope.staleness.is_some() {
+                    // No commit at or below this timestamp is outstanding.
+                    active.scope.read_ts = Some(stamp);
+                    self.read(context, request, stamp, term, Some(reads));
+                    return;
+                }
+                // A transaction with a snapshot reads at the snapshot, not at the barrier's timestamp.
+                let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
+                let at = snapshot.unwrap_or(stamp);
+                let until = if let Job::Shard(work) = &active.job
+                    && let Some(at) = work.read_ts()
+                {
+                    at
+                } else {
+                    self.note_reads(request, &reads);
+                    // A prepared schema change above the snapshot may be in the catalog already.
+                    if has_prepared { stamp } else { at }
+                };
+                let reads = self.with_schema_changes(request, reads);
+                if self.admissions.read(request, &reads, until) {
+                    self.read(context, request, at, term, Some(reads));
+                } else {
+                    let active = self.get(request);
+                    let is_own_stamp = snapshot.is_none() && !matches!(active.job, Job::Shard(_));
+                    active.has_met_prepared =
+                        has_prepared && is_own_stamp && !active.has_met_prepared;
+                    active.stage = Stage::InFlight(at, term);
+                }
+            }
+            _ => panic!("a barrier was answered that nobody asked for"),
+        }
+    }
+
+    /// The commits that a read has waited for have ended. A commit across groups may have been acknowledged before
+    /// the read began and yet lie above its timestamp, so after one of those it takes a new timestamp, once.
+    pub(super) fn has_awaited_commits(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        stamp: Timestamp,
+        term: Term,
+    ) {
+        if self.get(request).has_met_prepared {
+            self.ask_barrier(context, request, Stage::Barrier);
+        } else {
+            self.read(context, request, stamp, term, None);
+        }
+    }
+
+    /// Starts an admitted read, unless leadership was lost while it waited. `reads` passes the keys or span
+    /// if the caller has computed them.
+    pub(super) fn read(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        stamp: Timestamp,
+        term: Term,
+        reads: Option<Reads>,
+    ) {
+        let of_replica = self.get(request).scope.staleness.is_some();
+        if !of_replica && self.term != Some(term) {
+            self.send_away(context, request);
+            return;
+        }
+        let held = self.get(request).scope.held;
+        if !self.has_locks_of(held) {
+            self.fail(context, request, lost_advisory_locks());
+            return;
+        }
+        if !self.has_its_schema(context.shared, request) {
+            // Neither the gateway nor this node may have applied the drop of the table yet.
+            self.fail(context, request, stale_schema());
+            return;
+        }
+        if let Job::Shard(_) = self.get(request).job {
+            return self.fenced(context, request);
+        }
+        let scope = &self.get(request).scope;
+        // A statement that runs again has waited for all commits so far, but still reads its snapshot.
+        let (own, at) = (Arc::clone(&scope.intents), scope.read_ts.unwrap_or(stamp));
+        let horizon = &context.shared.horizon;
+        let reading = if of_replica {
+            Some(horizon.read_applied(self.group, stamp))
+        } else {
+            horizon.read(self.group, at, &own)
+        };
+        let Some(reading) = reading else {
+            phantom_base::mark!("a_read_is_too_late_for_its_stamp");
+            self.send_away(context, request);
+            return;
+        };
+        let reader = Reader::new(Arc::clone(&context.shared.engine), reading);
+        let check = self.storage_check(context.shared, request, &reader);
+        let active = self.get(request);
+        let view = View::new(reader.clone(), &active.overlay);
+        match &active.job {
+            Job::Point(job) => {
+                let keys = match reads {
+                    Some(Reads::Keys(keys)) => keys,
+                    _ => job.full_keys(),
+                };
+                self.fetch(context, request, &view, keys, (Vec::new(), check));
+            }
+            Job::Steps(_) => self.start_steps(context, request, (view, check), stamp),
+            Job::ReadRows(spans) => {
+                let task = Task::Scan(reader, spans.clone());
+                self.give(context, request, task);
+            }
+            Job::WriteRows(_) | Job::Commit(_) => unreachable!("writes of rows take latches first"),
+            Job::OfNewer(_)
+            | Job::Blocked(..)
+            | Job::WantsValues(..)
+            | Job::SetAside(_)
+            | Job::Shard(_)
+            | Job::Advisory(_) => {
+                unreachable!("it reads nothing")
+            }
+        }
+    }
+
+    /// Requests the latches of a write, after waiting until this leader is ready to serve it.
+    pub(super) fn latch(&mut self, context: &mut Context<'_>, request: RequestId) {
+        if self.term.is_none() || self.has_lost_its_transaction(request) {
+            self.outlived(context, request);
+        } else if !self.is_ready {
+            self.unready.push(request);
+            self.get(request).stage = Stage::Ready;
+        } else if self.awaits_prepared(request) {
+            self.get(request).stage = Stage::Prepared;
+            self.shards.parked.push(request);
+        } else if self.accompany(request) {
+            self.advise(context, request);
+        } else if self.apply_of(request).is_some() {
+            self.lock_apply(context, request);
+        } else {
+            match self.taken_row(request) {
+                None => self.lock(context, request),
+                Some((WhenTaken::Skip, _)) => self.run_again(context, request),
+                Some((_, table)) => self.fail(context, request, not_available(&table.name)),
+            }
+        }
+    }
+
+    /// Whether a request that would not wait for a lock meets a prepared part. It waits for that all the same: the
+    /// part's client may have been told of its commit, and expects its locks to be gone.
+    fn awaits_prepared(&self, request: RequestId) -> bool {
+        if self.shards.prepared.is_empty() {
+            return false;
+        }
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let is_impatient = match &active.job {
+            Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
+            Job::Shard(ShardWork::Apply(apply, waits)) => {
+                !waits || apply.locks.iter().any(|lock| lock.taken != WhenTaken::Wait)
+            }
+            _ => self.taken_row(request).is_some(),
+        };
+        is_impatient && self.is_held_by_prepared(&active.job.latched_keys(&active.overlay))
+    }
+
+    pub(super) fn lock(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let active = self.get(request);
+        active.stage = Stage::Latches;
+        let mut wanted = active.job.latched_keys(&active.overlay);
+        let (owner, held, is_prepare) =
+            (active.scope.owner, active.scope.held, active.prepare.is_some());
+        let set = self.set().to_be_bytes();
+        if !wanted.iter().all(|(key, _)| key.starts_with(&set)) {
+            return self.fail(context, request, misrouted());
+        }
+        self.expect_rows(request, &mut wanted);
+        wanted.extend(self.schema_locks(request));
+        if is_prepare {
+            // The session's advisory locks must outlast this leader until the other groups have committed.
+            wanted.extend(self.advisory_locks_of(held));
+        }
+        match self.admissions.lock(request, owner, wanted) {
+            Asked::Held => self.latched(context, request),
+            Asked::Waits if is_prepare => self.fail(context, request, lost_registration()),
+            Asked::Waits => self.begin_to_wait(context, request),
+            Asked::Deadlock => self.fail(context, request, deadlock()),
+        }
+    }
+
+    /// Reads the rows of a write that has got its latches, and so sees their newest versions.
+    pub(super) fn latched(&mut self, context: &mut Context<'_>, request: RequestId) {
+        assert!(self.term.is_some(), "who waits for latches is sent away with leadership");
+        let term = self.term;
+        let active = self.get(request);
+        active.latched_in = term;
+        active.waits_until = None;
+        let held = active.scope.held;
+        if !self.has_locks_of(held) {
+            self.fail(context, request, lost_advisory_locks());
+            return;
+        }
+        let active = self.get(request);
+        if let Job::Advisory(_) = active.job {
+            self.advised(context, request, true);
+            return;
+        }
+        let latched = active.job.latched_keys(&active.overlay);
+        let keys: Vec<Vec<u8>> = latched.into_iter().map(|(key, _)| key).collect();
+        // A commit validates against committed rows, so it ignores its own overlay.
+        let own =
+            if let Job::Commit(_) = active.job { Arc::default() } else { active.overlay.clone() };
+        let intents = Arc::clone(&active.scope.intents);
+        // Take both atomically: a commit in between would be neither seen nor waited for.
+        let (sight, open) = context.shared.horizon.newest(self.group, &intents);
+        let open = if open.is_empty() { open } else { self.of_others(request, open) };
+        let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
+        let mut check = StorageCheck::default();
+        let active = self.get(request);
+        // An INSERT looks at the newest rows; its reads are noted once it is evaluated.
+        if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
+            let has_snapshot = active.scope.has_snapshot();
+            if active.scope.level == Level::Serializable {
+                self.note_reads(request, &Reads::Keys(keys.clone()));
+            }
+            if has_snapshot && let Some(snapshot) = self.snapshot_view(context, request) {
+                if is_changed(&view, &snapshot, &keys) {
+                    self.fail(context, request, concurrent_update());
+                    return;
+                }
+                check = self.storage_check(context.shared, request, snapshot.stored());
+                view = snapshot;
+            }
+        }
+        self.fetch(context, request, &view, keys, (open, check));
+    }
+
+    /// Looks up keys, on this thread if all are cached and otherwise on a worker. `open` lists intents of
+    /// other transactions that must not cover the keys.
+    pub(super) fn fetch(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        view: &View,
+        keys: Vec<Vec<u8>>,
+        (open, check): (Vec<Timestamp>, StorageCheck),
+    ) {
+        let wanted = match &self.get(request).job {
+            Job::Point(_) | Job::WriteRows(_) | Job::SetAside(_) => {
+                Wanted::Rows(context.shared.memory.bytes)
+            }
+            _ => Wanted::Versions,
+        };
+        let needs_worker = !open.is_empty() || !check.is_empty();
+        let cached = if needs_worker { Ok(None) } else { rows::fetch_cached(view, &keys, wanted) };
+        match cached {
+            Ok(Some(found)) => self.fetched(context, request, Ok((found, Share::default()))),
+            Ok(None) => {
+                let memory = context.shared.memory.share();
+                let fetch = Fetch { view: view.clone(), keys, open, check, wanted, memory };
+                self.give(context, request, Task::Fetch(fetch));
+            }
+            Err(error) => self.fetched(context, request, Err(error)),
+        }
+    }
+
+    fn fetched(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        found: Result<(Vec<Option<StoredRow>>, Share), Error>,
+    ) {
+        let (found, memory) = match found {
+            Ok(found) => found,
+            Err(error) => return self.fail(context, request, error),
+        };
+        let active = self.get(request);
+        active.found = memory;
+        match &active.job {
+            Job::Point(_) => self.point_found(context, request, &found),
+            Job::Steps(_) => self.steps_checked(context, request, &found),
+            Job::WriteRows(_) => self.rows_checked(context, request, &found),
+            Job::Commit(_) => self.commit_checked(context, request, &found),
+            Job::SetAside(_) => self.set_aside(context, request, &found),
+            Job::Shard(_) => self.apply_checked(context, request, &found),
+            Job::ReadRows(_)
+            | Job::OfNewer(_)
+            | Job::Blocked(..)
+            | Job::WantsValues(..)
+            | Job::Advisory(_) => {
+                unreachable!("it looks no rows up by key")
+            }
+        }
+    }
+
+    /// Handles a worker's result. Discards it if the request was cancelled, or if its latches belong to an
+    /// earlier term.
+    pub(super) fn worked(&mut self, context: &mut Context<'_>, request: RequestId, worked: Worked) {
+        if self.get(request).is_cancelled {
+            self.fail(context, request, cancelled());
+            return;
+        }
+        let latched_in = self.get(request).latched_in;
+        let has_outlived = latched_in.is_some() && latched_in != self.term;
+        match worked {
+            Worked::Fetched(_) | Worked::Taken(_) | Worked::Evaluated(_) if has_outlived => {
+                self.outlived(context, request);
+            }
+            Worked::Fetched(found) => self.fetched(context, request, found),
+            Worked::Taken(at) => self.wait_for_intents(context, request, at),
+            Worked::Keys(keys) => self.keys_found(context, request, keys),
+            Worked::Evaluated(evaluated) => self.point_evaluated(context, request, evaluated),
+            Worked::Stepped(stepped) => self.stepped(context, request, *stepped),
+            Worked::SystemRows(rows) => self.system_rows(context, request, rows),
+            Worked::Read(Ok(reply)) => self.end_with(context, request, reply),
+            Worked::Read(Err(error)) => self.fail(context, request, error),
+        }
+    }
+}
+
+/// Whether any of the rows has changed since the snapshot. Uses only cached rows; the commit checks again.
+fn is_changed(newest: &View, snapshot: &View, keys: &[Vec<u8>]) -> bool {
+    let version = |view: &View, key: &[u8]| match view.get_cached(key) {
+        Ok(Cached::Hit(row)) => Some(row.map(|row| row.version())),
+        Ok(Cached::Miss) | Err(_) => None,
+    };
+    keys.iter().any(|key| {
+        let versions = (version(newest, key), version(snapshot, key));
+        matches!(versions, (Some(now), Some(then @ Some(_))) if now != then)
+    })
+}
+
+/// The error for a snapshot whose versions were garbage-collected after the leader that pinned them was lost.
+fn snapshot_too_old() -> Error {
+    let message = "could not serialize access: the transaction's snapshot is no longer there";
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+        .with_detail("Its leader was lost, and versions that it may see are collected.")
+        .with_hint("Nothing was done; the transaction might succeed if retried.")
+}
+
+pub(super) fn deadlock() -> Error {
+    Error::new(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
+        .with_detail(
+            "The transaction would wait for one that waits for it, if only through others.",
+        )
+        .with_hint("Nothing of it is done; the transaction might succeed if retried.")
+}
+
+/// A gateway has sent keys of another group.
+fn misrouted() -> Error {
+    Error::internal("a request has reached a group that does not hold its rows")
+}

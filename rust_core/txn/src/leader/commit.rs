@@ -1,0 +1,327 @@
+//! The commit path: proposes a request's writes as a log entry, and replies when the outcome is
+//! known.
+
+use std::borrow::Cow;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Timestamp, mutant, sqlstate};
+use phantom_lsm::{Batch, Keyspace};
+use phantom_mvcc::key::{DATA, RelationId, value_of};
+use phantom_mvcc::{COVERED, Fate, Own, intents};
+use phantom_raft::Outcome;
+use phantom_replication::entry::{BoundTable, NewEntry};
+use phantom_sql::catalog::{FIRST_USER_OID, Table};
+use phantom_sql::execute::{RowWrite, Seen, StoredRow, concurrent_update};
+use phantom_sql::system::NOBODYS;
+
+use super::active::{Answer, Job, Stage};
+use super::storage::whole_key;
+use super::transactions::locks::lost_locks;
+use super::work::Grant;
+use super::{Context, Effect, GroupLeader, RequestId};
+use crate::catalog::bound_table;
+
+use super::transactions::schema::schema_key_in;
+
+/// The size limit of a transaction that commits in a single entry, in bytes.
+pub const ENTRY_BYTES_MAX: usize = 4 << 20;
+
+/// A row to write or delete, with its full key.
+pub struct Put<'a> {
+    pub key: Vec<u8>,
+    pub row: Option<Cow<'a, [u8]>>,
+}
+
+impl<'a> Put<'a> {
+    pub fn of(write: &'a RowWrite) -> Self {
+        let row = write.row.as_deref().map(Cow::Borrowed);
+        Self { key: whole_key(write), row }
+    }
+}
+
+/// Whether a write is a delete or a catalog write, like those of DROP and TRUNCATE.
+pub fn adds_no_row(key: &[u8], has_row: bool) -> bool {
+    !has_row || RelationId::parse(key).is_some_and(|(of, _)| of.number < FIRST_USER_OID)
+}
+
+/// The stored tables among `tables`, in the form in which an entry records them.
+pub fn bound_to(tables: &[Arc<Table>]) -> Vec<BoundTable> {
+    let stored = tables.iter().filter(|table| table.colocation != NOBODYS);
+    stored.map(|table| bound_table(table)).collect()
+}
+
+/// A write as its full key, its new row and the version that it replaces.
+pub type KeyedWrite<'a> = (Vec<u8>, Option<&'a [u8]>, Timestamp);
+
+/// Converts a write to a `KeyedWrite`.
+pub fn keyed(write: &RowWrite) -> KeyedWrite<'_> {
+    let seen = match write.seen {
+        Seen::Nothing => Timestamp::MIN,
+        Seen::Version(version) => version,
+        Seen::Covered => COVERED,
+    };
+    (whole_key(write), write.row.as_deref(), seen)
+}
+
+/// Converts a write to its full key and its entry in the transaction's overlay.
+pub fn own_of(write: &RowWrite) -> (Vec<u8>, Own) {
+    let (key, row, seen) = keyed(write);
+    (key, Own { row: row.map(Arc::from), seen })
+}
+
+/// The error (40003) for a write whose outcome is unknown because its leader was lost.
+pub fn unknown_outcome() -> Error {
+    let message = "the statement may have committed or not: its leader changed meanwhile";
+    Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
+        .with_hint("Look whether it took effect before you send it again.")
+}
+
+/// The error for a concurrent schema change to a table that the transaction wrote.
+fn changed_schema() -> Error {
+    let message = "could not serialize access due to a concurrent change of the schema";
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message).with_hint("Nothing was done; try again.")
+}
+
+/// Checks the size of writes that must share one entry: a single row, or the rows of a point
+/// statement.
+///
+/// # Errors
+/// `54000` beyond the largest entry.
+pub fn check_write_bytes(bytes: usize) -> Result<(), Error> {
+    if bytes <= ENTRY_BYTES_MAX {
+        return Ok(());
+    }
+    let message = format!("{bytes} bytes are to be written at once; at most {ENTRY_BYTES_MAX} can");
+    Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        .with_detail("A row is written at once, and so are those that a statement finds by key.")
+        .with_hint("Write smaller rows."))
+}
+
+impl GroupLeader {
+    /// Proposes the writes of a request that holds their latches and has validated their versions.
+    pub(super) fn propose(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        tables: &[BoundTable],
+        puts: &[Put<'_>],
+        answer: Answer,
+    ) {
+        if !self.is_in_its_term(request) {
+            self.outlived(context, request);
+            return;
+        }
+        if let Err(error) = self.check_schema(context.shared, request, tables) {
+            self.prove(context, request, true, Err(error));
+            return;
+        }
+        let has_intents = !self.get(request).intents.is_empty();
+        if self.shards.prepared.has_reader_of(&puts.iter().map(|put| &put.key), has_intents) {
+            // That part may commit above this write, and its reads must hold until then.
+            self.look_again_later(request, Some(answer));
+            return self.shards.parked.push(request);
+        }
+        let Some(commit) = context.replica.tick() else {
+            self.await_stamp(context, request, Some(answer));
+            return;
+        };
+        let group = self.group;
+        let active = self.get(request);
+        let is_wide = !active.intents.is_empty();
+        let settled = if is_wide { context.shared.horizon.take_settled(group) } else { Vec::new() };
+        let settled_upto =
+            if is_wide { context.shared.horizon.forgotten_upto(group) } else { Timestamp::MIN };
+        let write = |ops: &mut Batch| {
+            intents::forget_committed(group, &settled, settled_upto, ops);
+            for at in &active.intents {
+                Fate::Committed(commit).write(group, *at, ops);
+            }
+            for put in puts {
+                match &put.row {
+                    Some(row) => ops.put_at(Keyspace(DATA), &put.key, commit.0, &value_of(row)),
+                    None => ops.delete_at(Keyspace(DATA), &put.key, commit.0),
+                };
+            }
+        };
+
+        let mut entry = if is_wide {
+            NewEntry::intents(active.scope.txn, tables, write)
+        } else {
+            NewEntry::batch(active.scope.txn, tables, write)
+        };
+        entry.is_removal = puts.iter().all(|put| adds_no_row(&put.key, put.row.is_some()));
+        let bytes = entry.body_bytes();
+        let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
+        if let Err(error) = held {
+            self.fail(context, request, error);
+            return;
+        }
+        active.stage = Stage::Proposed(answer, commit);
+        let owner = active.scope.owner;
+        self.admissions.proposed(owner, commit, is_wide);
+        if is_wide {
+            self.recent.wrote_much(commit);
+        } else {
+            self.recent.wrote(commit, puts.iter().map(|put| &put.key));
+        }
+        context.effects.push_back(Effect::Propose(group, request, entry));
+    }
+
+    /// Commits a statement's writes, or adds them to its transaction if that continues.
+    pub(super) fn write(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        tables: &[Arc<Table>],
+        writes: &[RowWrite],
+        mut answer: Answer,
+    ) {
+        let tables = &bound_to(tables);
+        let active = self.get(request);
+        let (keeps, has_intents) = (active.scope.keeps(), !active.intents.is_empty());
+        if !keeps && writes.is_empty() && !has_intents {
+            // The statement locked rows, and may have waited for a transaction that truncated their
+            // table.
+            let checked = self.check_schema(context.shared, request, tables);
+            self.prove(context, request, true, checked.map(|()| answer));
+            return;
+        }
+        if !keeps {
+            let puts: Vec<Put<'_>> = writes.iter().map(Put::of).collect();
+            self.propose(context, request, tables, &puts, answer);
+            return;
+        }
+        if !writes.is_empty() && self.writes_intents(context, request, writes) {
+            self.write_intents(context, request, tables, writes.iter().map(keyed), Some(answer));
+            return;
+        }
+        if let Err(error) = self.check_schema(context.shared, request, tables) {
+            self.prove(context, request, true, Err(error));
+            return;
+        }
+        answer.kept = writes.iter().map(own_of).collect();
+        // Confirm leadership: a deposed leader may have read stale rows.
+        self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
+    }
+
+    /// Checks that the rows still have the versions that the transaction read, then proposes or
+    /// prepares the commit.
+    pub(super) fn commit_checked(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        found: &[Option<StoredRow>],
+    ) {
+        let set = self.set();
+        let active = self.get(request);
+        let overlay = Arc::clone(&active.overlay);
+        let here = active.latched_in.map(|term| Grant { term, owner: active.scope.owner });
+        let has_intents = !active.intents.is_empty();
+        let has_lost_locks = active.scope.grant.is_some_and(|grant| here != Some(grant))
+            && !mutant!("lost_locks_trusted");
+        let Job::Commit(bound) = &active.job else { unreachable!("the caller matched the job") };
+        // The versions of schema keys that it has written itself are compared like those of rows.
+        let is_foreign = |table: &BoundTable| overlay.get(&schema_key_in(set, table.oid)).is_none();
+        let tables: Vec<BoundTable> = bound.iter().copied().filter(is_foreign).collect();
+        let is_prepare = active.prepare.is_some();
+        let tables = self.check_schema(context.shared, request, &tables).is_ok().then_some(tables);
+        let version =
+            |row: &Option<StoredRow>| row.as_ref().map_or(Timestamp::MIN, |row| row.version);
+        let mut rows = overlay.compared().zip(found);
+        let checked = match tables {
+            _ if has_lost_locks => Err(lost_locks()),
+            _ if !mutant!("update_over_a_newer_version")
+                && rows.any(|((_, own), found)| own.seen != version(found)) =>
+            {
+                Err(concurrent_update())
+            }
+            None => Err(changed_schema()),
+            // The transaction only locked rows, and still holds the locks.
+            Some(_) if overlay.is_empty() && !has_intents && !is_prepare => {
+                self.prove(context, request, true, Ok(Answer::default()));
+                return;
+            }
+            Some(tables) if is_prepare && mutant!("reads_not_checked_at_prepare") => Ok(tables),
+            Some(tables) => self.check_reads(request).map(|()| tables),
+        };
+        match checked {
+            Ok(tables) if is_prepare => self.prepare(context, request, &tables),
+            Ok(tables) => {
+                let puts: Vec<Put<'_>> = overlay
+                    .iter()
+                    .map(|(key, own)| Put {
+                        key: key.clone(),
+                        row: own.row.as_deref().map(Cow::Borrowed),
+                    })
+                    .collect();
+                self.propose(context, request, &tables, &puts, Answer::default());
+            }
+            Err(error) => self.fail(context, request, error),
+        }
+    }
+
+    /// Parks a write until the clock's upper bound is durable again, as after a pause. The write
+    /// keeps its latches, and reads its rows and computes its answer again when the log has
+    /// advanced.
+    pub(super) fn await_stamp(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        answer: Option<Answer>,
+    ) {
+        phantom_base::mark!("a_write_waits_for_a_stamp");
+        self.look_again_later(request, answer);
+        self.unstamped.push(request);
+        context.shared.awaits_stamps = true;
+    }
+
+    /// Makes a write keep its latches and read its rows again when it resumes.
+    fn look_again_later(&mut self, request: RequestId, answer: Option<Answer>) {
+        assert!(self.is_in_its_term(request), "latches are good for one leadership");
+        let active = self.get(request);
+        active.stage = Stage::Latches;
+        if let (Job::Steps(job), Some(answer)) = (&mut active.job, answer) {
+            job.hold_again(answer.rows);
+        }
+    }
+
+    /// Names the target of a write for error messages.
+    pub(super) fn target(&mut self, request: RequestId) -> String {
+        let table = self.get(request).job.tables().first();
+        table.map_or_else(|| "the catalog".to_owned(), |table| format!("table \"{}\"", table.name))
+    }
+
+    /// Handles the outcome of a request's proposal.
+    pub(super) fn proposal_ended(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        outcome: Outcome,
+    ) {
+        if self.vote_ended(context, request, outcome) {
+            return;
+        }
+        let stage = std::mem::replace(&mut self.get(request).stage, Stage::Working);
+        let (answer, commit) = match stage {
+            Stage::Proposed(answer, commit) => (answer, commit),
+            Stage::Writing(keys, then) => {
+                return self.intents_written(context, request, (keys, then), outcome);
+            }
+            _ => panic!("a proposal ended that was not in flight"),
+        };
+        // The intents are committed, or the next leader decides their fate.
+        self.get(request).intents.clear();
+        match outcome {
+            Outcome::Committed => {
+                self.is_set_aside(context, request);
+                self.answer(context, request, Ok(answer), commit);
+            }
+            // Another entry took its index, so the write certainly did not commit and can be
+            // retried.
+            Outcome::Superseded => self.send_away(context, request),
+            Outcome::Unknown => {
+                self.answer(context, request, Err(unknown_outcome()), Timestamp::MIN);
+            }
+        }
+    }
+}

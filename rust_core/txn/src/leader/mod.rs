@@ -1,0 +1,457 @@
+//! The leader of one group: admits, executes, commits and answers requests.
+//!
+//! This is a state machine: `step` takes one input and queues effects. The driver carries out the effects
+//! on replication and the workers, and feeds the results back as inputs. The leader never proposes, sends
+//! or waits by itself, so it cannot bypass replication. State common to all groups of a node is in
+//! `Shared`.
+//!
+//! Each request is a numbered `Active`, in one `Stage` at a time. Workers receive immutable values and
+//! return their results. A read barrier confirms that this node still leads, and yields a timestamp. Each
+//! of these rules has a script in `tests/scripts/leader`:
+//!
+//! - A read waits for a barrier, reads at the barrier's timestamp, waits for proposals in flight below
+//!   that timestamp, and checks the term before its first row.
+//! - A write by key takes its latches before it reads. A write that scans takes them afterwards, and runs
+//!   again if the version of a row has changed.
+//! - Rows read under latches are valid only in the term in which the latches were taken. If leadership was
+//!   lost and regained while a worker had the request, the request starts again, and nothing of its first
+//!   run is proposed or returned.
+//! - A write that fails or writes nothing is answered only after a barrier, because it may have read the
+//!   stale state of a deposed leader.
+//! - Memory that a request holds beyond one turn of the node's thread counts against the node's budget.
+//! - A query bound to a newer catalog than this node has applied waits for that catalog: binding it again
+//!   would change nothing.
+//! - A commit is acknowledged only after its entry is applied here. If leadership is lost while the entry
+//!   is in flight, the outcome is reported as unknown (40003), never as failed.
+//! - A request is answered over the link that it arrived on, or not at all.
+//! - A read that tolerates staleness runs on any replica, at the last commit applied there, and needs no
+//!   term.
+//!
+//! ```text
+//! work       requests and replies             admit         barriers, latches, lookups
+//! active     the state of one request         point         statements by key
+//! shared     state common to all groups       steps         statements run in steps on workers
+//! turns      leader changes, cancellation     commit        proposing writes, reporting the outcome
+//! sequences  values for `nextval`             transactions  locks, snapshots, read sets
+//! inputs     inputs and effects               shards        statements and commits that span groups
+//! rows       row lookups and system rows      storage       the executor's view of the rows
+//! ```
+
+mod active;
+mod admit;
+mod commit;
+mod free_space;
+mod inputs;
+mod point;
+mod rows;
+mod sequences;
+mod shards;
+mod shared;
+mod steps;
+mod storage;
+mod transactions;
+mod turns;
+pub mod work;
+
+use std::collections::VecDeque;
+
+use phantom_base::{Error, GroupId, Map, Nanos, NodeId, NumberIndex, Set, Term, Timestamp, mutant};
+use phantom_mvcc::Admissions;
+use phantom_raft::Outcome;
+use phantom_replication::entry::TxnId;
+
+pub(crate) use active::CREDIT_BYTES;
+use active::{Active, Answer, Job, Stage};
+pub use active::{Task, Turn, Worked};
+pub(crate) use commit::own_of;
+pub use commit::{ENTRY_BYTES_MAX, unknown_outcome};
+pub use free_space::{FullDisk, NoSpace};
+pub use inputs::{Context, Effect, Input, Refusal, Replica};
+pub(crate) use point::{hidden_keys, read_parameters, use_local_names};
+use shards::Shards;
+pub use shards::lost_registration;
+pub(crate) use shared::stale_schema;
+pub use shared::{PLAN_BYTES_MAX, Shared, is_stale_schema};
+pub(crate) use steps::{Progress, REPEATS_MAX, Running, Stepped, too_much_returned, write_modes};
+pub use storage::whole_key_of;
+pub(crate) use storage::{GroupStorage, TakenRows, whole_span};
+use transactions::advisory::lost_advisory_locks;
+pub use transactions::commits::Commits;
+use transactions::commits::Ended;
+use transactions::intents::GivenUp;
+use transactions::locks::lost_locks;
+pub(crate) use transactions::locks::mode_of;
+pub use transactions::outcomes::expired as expired_outcomes;
+pub use transactions::schema::WRITER;
+pub use transactions::schema::schema_key_in;
+pub(crate) use transactions::snapshots::{StorageCheck, changed_reads};
+use transactions::{OWNERS, Recent, Scope, Transaction};
+pub use turns::cancelled;
+use work::{ANY_TERM, Finish, Fragment, Kept, Level, Origin, Reply, Work};
+use work::{ShardWork, Visit};
+
+/// Identifies a request on this node. Also serves as the request's token in replication.
+pub use phantom_mvcc::RequestId;
+
+/// The token of a new leader's first barrier. All request ids are smaller.
+pub const READY: RequestId = 1 << 62;
+
+/// The token of entries that abort intents.
+pub const ABORTS: RequestId = READY + 1;
+/// The token of entries that only delete outcomes. Nobody waits for them.
+pub const FORGETS: RequestId = READY + 2;
+
+/// The leader state of one group. It outlives a term of leadership, because a proposal in flight holds its
+/// latches until its outcome is known.
+pub struct GroupLeader {
+    group: GroupId,
+    /// The term in which this node leads; `None` while it does not.
+    term: Option<Term>,
+    /// Whether all entries of former leaders are applied here.
+    is_ready: bool,
+    /// Writes that wait for `is_ready`.
+    unready: Vec<RequestId>,
+    admissions: Admissions,
+    transactions: Map<TxnId, Transaction>,
+    recent: Recent,
+    active: NumberIndex<Box<Active>>,
+    by_origin: Map<Origin, RequestId>,
+    /// Requests whose wait has ended, queued to resume.
+    freed: VecDeque<RequestId>,
+    /// Latched writes that wait until the clock can issue a timestamp.
+    unstamped: Vec<RequestId>,
+    /// The deadlines of lock waits.
+    deadlines: Set<(Nanos, RequestId)>,
+    /// Requests that wait for values, by sequence.
+    awaiting_values: Map<u32, Vec<RequestId>>,
+    given_up: GivenUp,
+    shards: Shards,
+}
+
+impl GroupLeader {
+    /// Creates the state for a group that this node does not lead yet.
+    pub fn new(group: GroupId) -> Self {
+        Self {
+            group,
+            term: None,
+            is_ready: false,
+            unready: Vec::new(),
+            admissions: Admissions::default(),
+            transactions: Map::new(),
+            recent: Recent::default(),
+            active: NumberIndex::default(),
+            by_origin: Map::new(),
+            freed: VecDeque::new(),
+            unstamped: Vec::new(),
+            deadlines: Set::new(),
+            awaiting_values: Map::new(),
+            given_up: GivenUp::default(),
+            shards: Shards::default(),
+        }
+    }
+
+    /// Whether this node leads the group.
+    pub fn leads(&self) -> bool {
+        self.term.is_some()
+    }
+
+    /// The id of the set whose rows this group holds.
+    fn set(&self) -> u32 {
+        phantom_mvcc::key::set_of_group(self.group)
+    }
+
+    /// Whether this node neither leads the group nor has requests in it, so the state can be dropped.
+    #[inline]
+    pub fn is_idle(&self) -> bool {
+        self.term.is_none() && self.active.is_empty()
+    }
+
+    /// The number of active requests.
+    pub fn count(&self) -> usize {
+        self.active.len()
+    }
+
+    /// Whether a request from this origin is active.
+    pub fn has(&self, origin: Origin) -> bool {
+        self.by_origin.contains_key(&origin)
+    }
+
+    /// Handles one input, then resumes the requests that it unblocked.
+    pub fn step(&mut self, input: Input, context: &mut Context<'_>) {
+        match input {
+            Input::Run(origin, fragment) => self.run(context, origin, fragment),
+            Input::Credit(origin, bytes) => self.credit(context, origin, bytes),
+            Input::Cancel(origin) => self.cancel(context, origin),
+            Input::End(txn) => self.end_transaction(txn),
+            Input::Leave(txn, locks) => self.leave_locks(txn, &locks),
+            Input::Undo(txn, from) => self.undo(txn, from),
+            Input::Forget(txn) => self.forget(context, txn),
+            Input::GatewayGone(gateway) => self.gateway_gone(context, gateway),
+            Input::Led(term) => self.led(context, term),
+            Input::Lost => self.lost(context),
+            Input::Open(READY, _, term) => self.became_ready(context, term),
+            Input::Ended(ABORTS, outcome) => {
+                self.aborts_ended(context, outcome == Outcome::Committed);
+            }
+            Input::Refused(ABORTS, _) => self.aborts_ended(context, false),
+            Input::Stamps => self.freed.extend(std::mem::take(&mut self.unstamped)),
+            Input::Time(now) => {
+                self.look_at_time(context, now);
+                self.tidy(context, now);
+            }
+            Input::Open(request, ..)
+            | Input::Ended(request, _)
+            | Input::Refused(request, _)
+            | Input::CatalogIsNew(request, _)
+            | Input::Worked(request, _)
+                if !self.active.contains_key(&request) => {} // It was ended meanwhile.
+            Input::Open(request, stamp, term) => self.opened(context, request, stamp, term),
+            Input::Ended(request, outcome) => self.proposal_ended(context, request, outcome),
+            Input::Refused(request, refusal) => self.refused(context, request, refusal),
+            Input::CatalogIsNew(request, result) => self.start_query(context, request, result),
+            Input::Worked(request, worked) => self.worked(context, request, worked),
+        }
+        self.go_on(context);
+        self.keep_house(context);
+    }
+
+    /// Starts a request from a gateway.
+    fn run(&mut self, context: &mut Context<'_>, origin: Origin, fragment: Fragment) {
+        let staleness = fragment.staleness.as_deref().copied().filter(|_| !self.leads());
+        if !self.leads() && staleness.is_none() {
+            self.not_leader(context, origin);
+            return;
+        }
+        if self.is_answered_at_once(context, origin, &fragment) {
+            return;
+        }
+        if let Some(error) = self.lost_state(&fragment) {
+            return context.reply(origin, Reply::Failed(error));
+        }
+        let prepare = match &fragment.work {
+            Work::Shard(ShardWork::Prepare(prepare)) => Some(prepare.clone()),
+            _ => None,
+        };
+
+        let Some(overlay) = self.written_before(&fragment) else {
+            return context.reply(origin, Reply::NeedPlan);
+        };
+        let Fragment { grant, held, lock_timeout_ms, pid, visit, .. } = fragment;
+        let Fragment { txn, level, read_ts, intents, finish, known, budget, mut work, .. } =
+            fragment;
+        if let Work::Query(query) = &mut work {
+            // Execution in steps checks row versions before it writes, to the overlay or as intents.
+            let is_small = overlay.size_bytes() <= context.shared.intents_from_bytes / 2;
+            query.is_point &= is_small || level == Level::ReadCommitted;
+            query.defers = finish == Finish::Keep;
+        }
+        let catalog_version = fragment.catalog_version;
+        let mut statement = context.shared.memory.share();
+        let has_come = known.is_none() && !context.shared.is_here(origin.gateway);
+        let copied = if has_come { overlay.size_bytes() } else { 0 };
+        let request = context.shared.next_request();
+        let owner = request | OWNERS;
+        let locks = self.schema_locks_of(txn, owner);
+        let job = match statement.resize(work.copied_bytes() + copied) {
+            Ok(()) => Job::of(context, work, catalog_version, &overlay, locks),
+            Err(error) => Err(error),
+        };
+        let job = match job {
+            Ok(Some(job)) => job,
+            Ok(None) => return context.reply(origin, Reply::NeedPlan),
+            Err(error) => return context.reply(origin, Reply::Failed(error)),
+        };
+        let commits = matches!(job, Job::Commit(_));
+        let committed = if commits { self.take_intents(txn, &intents) } else { Vec::new() };
+        let scope = Scope {
+            txn,
+            owner,
+            pid,
+            level,
+            read_ts,
+            intents,
+            finish,
+            grant,
+            held,
+            mark: 0,
+            staleness,
+        };
+        let wants_receipt =
+            visit == Visit::First || visit == Visit::Again && !self.transactions.contains_key(&txn);
+        let part = (self.enter(scope, origin, (commits, visit)), overlay);
+        if let Some(receipt) = self.receipt_of(txn).filter(|_| wants_receipt && !commits) {
+            context.reply(origin, Reply::Registered(receipt));
+        }
+        let mut active = Active::new(origin, part, job, budget, statement, &context.shared.memory);
+        (active.lock_timeout_ms, active.intents, active.prepare) =
+            (lock_timeout_ms, committed, prepare);
+        self.active.insert(request, Box::new(active));
+        self.by_origin.insert(origin, request);
+        self.begin(context, request);
+    }
+
+    /// The error for a request that relies on locks, intents or a registration that this leader lacks.
+    fn lost_state(&self, fragment: &Fragment) -> Option<phantom_base::Error> {
+        match &fragment.work {
+            _ if !self.has_locks_of(fragment.held) => Some(lost_advisory_locks()),
+            _ if self.has_lost_intents(fragment) => Some(lost_locks()),
+            Work::Shard(ShardWork::Prepare(prepare)) => {
+                (self.receipt_of(fragment.txn) != Some(prepare.receipt)).then(lost_registration)
+            }
+            _ => None,
+        }
+    }
+
+    /// Answers work that needs no `Active`. Returns whether the work was answered.
+    fn is_answered_at_once(
+        &self,
+        context: &mut Context<'_>,
+        origin: Origin,
+        fragment: &Fragment,
+    ) -> bool {
+        // The request was in transit while leadership was lost and regained: its gateway has abandoned it.
+        let is_given_up = fragment.in_term > ANY_TERM && self.term != Some(fragment.in_term);
+        match fragment.work {
+            _ if is_given_up && !mutant!("writes_of_a_former_term") => {
+                self.not_leader(context, origin);
+            }
+            Work::Ask(term) => self.tell_outcome(context, origin, fragment.txn, term),
+            Work::Locks => context.reply(origin, Reply::SystemRows(vec![self.shown_locks()])),
+            _ => return false,
+        }
+        true
+    }
+
+    /// Reports whether a transaction sent to the leader of term `given_in` has committed. Refuses until
+    /// the entries of former leaders are applied, and while the transaction has a request here.
+    fn tell_outcome(&self, context: &mut Context<'_>, origin: Origin, txn: TxnId, given_in: Term) {
+        let is_open = self.active.values().any(|active| active.scope.txn == txn);
+        if !self.is_ready || self.term < Some(given_in) || is_open {
+            return self.not_leader(context, origin);
+        }
+        let commit = match context.shared.commits.ended(self.group, txn) {
+            Ended::Committed(commit) => commit,
+            Ended::Not => Timestamp::MIN,
+            Ended::Unknown => return context.reply(origin, Reply::Failed(unknown_outcome())),
+        };
+        context.reply(origin, Reply::Finished { count: 0, commit });
+    }
+
+    fn get(&mut self, request: RequestId) -> &mut Active {
+        self.active.get_mut(&request).expect("a request in hand is active")
+    }
+
+    fn fail(&mut self, context: &mut Context<'_>, request: RequestId, error: Error) {
+        for waiting in self.awaiting(request) {
+            self.fail(context, waiting, error.clone());
+        }
+        self.release(request);
+        let active = self.end(request);
+        reply_failed(context, &active, error);
+    }
+
+    /// Returns a request unexecuted to its gateway, which then looks for the leader.
+    fn send_away(&mut self, context: &mut Context<'_>, request: RequestId) {
+        for waiting in self.awaiting(request) {
+            self.send_away(context, waiting);
+        }
+        let active = self.end(request);
+        self.not_leader(context, active.origin);
+    }
+
+    fn not_leader(&self, context: &mut Context<'_>, origin: Origin) {
+        context.not_leader(self.group, origin);
+    }
+
+    /// Sends the result of a finished request and removes the request.
+    fn answer(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        result: Result<Answer, Error>,
+        commit: Timestamp,
+    ) {
+        let locks_rows = result.as_ref().is_ok_and(|answer| answer.locks_rows);
+        let intents = if result.is_ok() { self.keep_intents(request) } else { Vec::new() };
+        let has_locks = locks_rows || !intents.is_empty();
+        let grant = if has_locks { self.grant(context.shared, request) } else { None };
+        let mut active = self.end(request);
+        match result {
+            Ok(Answer { rows, count, mut kept, news, .. }) => {
+                kept.append(&mut active.kept);
+                for rows in rows {
+                    context.reply(active.origin, Reply::Rows(rows));
+                }
+                if !news.is_empty() {
+                    context.reply(active.origin, Reply::Sequences(news));
+                }
+                let origin = active.origin;
+                let end = if active.scope.keeps() {
+                    let read_ts = active.scope.read_ts.unwrap_or_default();
+                    self.keep_written(context.shared, *active, &kept);
+                    Reply::Kept(Box::new(Kept { count, read_ts, writes: kept, grant, intents }))
+                } else {
+                    // A follower read reports the timestamp that it read at.
+                    let read = active.scope.read_ts.filter(|_| active.scope.staleness.is_some());
+                    Reply::Finished { count, commit: read.unwrap_or(commit) }
+                };
+                context.reply(origin, end);
+            }
+            Err(error) => reply_failed(context, &active, error),
+        }
+    }
+
+    /// Removes a request, releases its latches and queues their waiters.
+    fn end(&mut self, request: RequestId) -> Box<Active> {
+        let waiting = self.awaiting(request);
+        self.freed.extend(waiting);
+        let active = self.active.remove(&request).expect("a request in hand is active");
+        // A request whose link closed is not in `by_origin`: its flow id may have been reused.
+        if active.origin.gateway != NodeId::NONE {
+            self.by_origin.remove(&active.origin);
+        }
+        self.admissions.forget_read(request);
+        self.give_up_intents(active.intents.iter().copied());
+        let Scope { owner, txn, .. } = active.scope;
+        if active.scope.keeps() {
+            if self.is_latest(&active) {
+                self.freed.extend(self.admissions.give_up(owner));
+            }
+        } else {
+            if let Job::Commit(_) = active.job {
+                self.commit_ended(txn);
+            }
+            self.let_go(owner);
+        }
+        active
+    }
+
+    /// Resumes requests whose wait for latches or proposals has ended. A finishing request only queues its
+    /// waiters, so that a long chain of them cannot overflow the stack.
+    fn go_on(&mut self, context: &mut Context<'_>) {
+        loop {
+            self.abort_intents(context);
+            let Some(next) = self.freed.pop_front() else { return };
+            let Some(active) = self.active.get(&next) else { continue };
+            match active.stage {
+                Stage::Latches => self.latched(context, next),
+                Stage::Intents(at) => self.has_waited(context, next, at),
+                Stage::InFlight(stamp, term) => {
+                    self.has_awaited_commits(context, next, stamp, term);
+                }
+                Stage::Prepared => self.latch(context, next),
+                Stage::Blocked => self.unblocked(context, next),
+                Stage::Values => self.draw_values(context, next),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Reports a failure, after the values that the statement has drawn from sequences: `currval` keeps those.
+fn reply_failed(context: &mut Context<'_>, active: &Active, error: Error) {
+    if let Some(drawn) = active.job.drawn().filter(|drawn| !drawn.is_empty()) {
+        context.reply(active.origin, Reply::Sequences(drawn));
+    }
+    context.reply(active.origin, Reply::Failed(error));
+}

@@ -1,0 +1,163 @@
+//! A leader's share of statements and commits that span groups.
+//!
+//! ```text
+//! prepared  the parts that have voted and are not resolved     vote   Prepare, Resolve, Status, Forget
+//! apply     locks and compares rows computed at a gateway      waits  lock waits, for deadlock detection
+//! read      pages for nodes without a replica                changes  pages for backups and change feeds
+//! ```
+
+mod apply;
+mod changes;
+mod prepared;
+mod read;
+mod vote;
+mod waits;
+
+use phantom_base::{Nanos, Set, Timestamp};
+use phantom_mvcc::Reads;
+use phantom_replication::entry::TxnId;
+
+pub use self::changes::OpenChanges;
+pub use self::prepared::PreparedParts;
+pub use self::read::OpenRead;
+pub use self::vote::lost_registration;
+use super::active::{Job, Stage};
+use super::work::{Fence, Reply, ShardReply, ShardWork};
+use super::{Context, GroupLeader, RequestId};
+
+/// The time between two rounds of housekeeping, while there is any.
+const TIDY_EVERY_NS: Nanos = 250_000_000;
+/// Written keys are remembered for this long, in milliseconds, so that a serializable transaction
+/// can come to this group that long after its snapshot.
+const RECENT_MS: u64 = 10_000;
+
+/// What a leader keeps for work that spans groups.
+#[derive(Default)]
+pub struct Shards {
+    pub prepared: PreparedParts,
+    /// Requests that go on when a prepared part is resolved.
+    pub parked: Vec<RequestId>,
+    /// Outcomes that the next entry deletes.
+    forgettable: Vec<TxnId>,
+    /// When waiting requests are reported to the deadlock detector.
+    alarms: Set<(Nanos, RequestId)>,
+    tidy_at: Option<Nanos>,
+}
+
+impl Shards {
+    /// When time alone makes a difference again.
+    pub fn next_deadline(&self) -> Option<Nanos> {
+        self.alarms.first().map(|(at, _)| *at).into_iter().chain(self.tidy_at).min()
+    }
+}
+
+impl ShardWork {
+    /// The timestamp that a fence or a read must make safe.
+    pub(super) fn read_ts(&self) -> Option<Timestamp> {
+        match self {
+            Self::Fence(fence) => Some(fence.at),
+            Self::Read(read) => Some(read.at),
+            Self::Changes(read, _) => Some(read.to),
+            _ => None,
+        }
+    }
+}
+
+impl Fence {
+    /// One span over all of its tables.
+    pub(super) fn span(&self) -> Reads {
+        match (self.reads.first(), self.reads.last()) {
+            (Some((start, _)), Some((_, end))) => Reads::Span(start.clone(), end.clone()),
+            _ => Reads::Keys(Vec::new()),
+        }
+    }
+}
+
+impl GroupLeader {
+    /// Starts a request of a spanning statement or commit.
+    pub(super) fn begin_shard_work(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let Job::Shard(work) = &self.get(request).job else {
+            unreachable!("the caller matched it")
+        };
+        match work {
+            // The barrier's stamp then lies above the fence, and so do the commits of later leaders.
+            _ if work.read_ts().is_some_and(|at| context.replica.observe(at)) => {
+                self.ask_barrier(context, request, Stage::Barrier);
+            }
+            ShardWork::Fence(_) | ShardWork::Read(_) | ShardWork::Changes(..) => {
+                self.send_away(context, request);
+            }
+            ShardWork::Apply(..) => self.latch(context, request),
+            ShardWork::Draw(..) => self.draw_values(context, request),
+            &ShardWork::Resolve(txn, how) => self.resolve(context, request, txn, how),
+            ShardWork::Waits => self.end_with(context, request, ShardReply::Waits(self.waits())),
+            &ShardWork::BreakDeadlock(txn, victim) => {
+                self.break_deadlock(context, txn, victim);
+                self.end_with(context, request, ShardReply::Waits(Vec::new()));
+            }
+            ShardWork::Prepare(_) => unreachable!("it runs as a commit"),
+        }
+    }
+
+    /// Answers a fence, or serves a read, that nothing in flight lies below any more.
+    pub(super) fn fenced(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let active = self.get(request);
+        let fence = match &active.job {
+            Job::Shard(ShardWork::Fence(fence)) => fence,
+            Job::Shard(ShardWork::Read(read)) => {
+                let read = (**read).clone();
+                return self.serve_read(context, request, read);
+            }
+            Job::Shard(ShardWork::Changes(read, is_compressed)) => {
+                let (read, is_compressed) = ((**read).clone(), *is_compressed);
+                return self.serve_changes(context, request, read, is_compressed);
+            }
+            _ => unreachable!("no other shard work reads"),
+        };
+        let (owner, Fence { reads, skips, .. }) = (active.scope.owner, Fence::clone(fence));
+        for (start, end) in reads {
+            self.note_reads(request, &Reads::Span(start, end));
+        }
+        let taken = skips.iter().flat_map(|(start, end)| self.admissions.taken(owner, start, end));
+        let reply = ShardReply::Fenced(context.replica.applied(self.group), taken.collect());
+        self.end_with(context, request, reply);
+    }
+
+    /// Ends a request with its reply.
+    pub(super) fn end_with(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        reply: ShardReply,
+    ) {
+        let active = self.end(request);
+        context.reply(active.origin, Reply::Shard(reply));
+    }
+
+    /// Starts remembering written keys once the cluster has shards, and schedules housekeeping.
+    pub(super) fn keep_house(&mut self, context: &Context<'_>) {
+        if !self.leads() || self.shards.tidy_at.is_some() {
+            return;
+        }
+        if context.replica.has_shards() {
+            self.recent.keep_always();
+        }
+        if !self.shards.forgettable.is_empty() || self.recent.needs_trimming() {
+            self.shards.tidy_at = Some(context.replica.now() + TIDY_EVERY_NS);
+        }
+    }
+
+    /// Reports long waits, deletes outcomes that no entry has taken along, and forgets old keys.
+    pub(super) fn tidy(&mut self, context: &mut Context<'_>, now: Nanos) {
+        self.report_long_waits(context, now);
+        if self.shards.tidy_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        self.log_forgets(context);
+        if let Some(stamp) = context.replica.tick() {
+            let old = Timestamp::from_ms(stamp.ms().saturating_sub(RECENT_MS));
+            let oldest = self.oldest_serializable().map_or(old, |snapshot| snapshot.min(old));
+            self.recent.forget(Some(oldest));
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! A participant of a commit across groups.
+//!
+//! - *Prepare* makes the checks of a one-group commit, never waits, and logs one record with the
+//!   rows and locks. The record's timestamp is the vote.
+//! - *Resolve* writes the rows at the commit timestamp and leaves an outcome, or deletes the record.
+//! - *Status* reports the record. Without one, the leader first drops the transaction, so that a
+//!   late Prepare is refused, and then proves by a log entry that it still leads. A lease would
+//!   make that answer depend on clocks.
+//! - *Forget* deletes the outcome, together with a later entry.
+//!
+//! A new leader restores the prepared parts and their locks before it serves anything.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Set, Timestamp, mark, mutant, sqlstate};
+use phantom_lsm::{Batch, Keyspace};
+use phantom_mvcc::key::{DATA, RelationId, value_of};
+use phantom_mvcc::{Asked, Fate, Mode, intents};
+use phantom_raft::Outcome;
+use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
+
+use super::prepared::Prepared;
+use crate::commit_records::{Part, Record};
+use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::commit::{adds_no_row, check_write_bytes, unknown_outcome};
+use crate::leader::transactions::snapshots::changed_reads;
+use crate::leader::transactions::{OWNERS, ReadSet};
+use crate::leader::work::{Level, PartState, Resolution, ShardReply, ShardWork};
+use crate::leader::{Context, Effect, FORGETS, GroupLeader, RequestId};
+
+/// One entry deletes at most this many outcomes.
+const FORGETS_MAX: usize = 512;
+
+impl GroupLeader {
+    /// Logs a part that has passed the checks of a commit.
+    pub(in crate::leader) fn prepare(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        tables: &[BoundTable],
+    ) {
+        if !self.is_in_its_term(request) {
+            return self.outlived(context, request);
+        }
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let (txn, owner) = (active.scope.txn, active.scope.owner);
+        let is_serializable = active.scope.level == Level::Serializable;
+        let keys = active.overlay.iter().map(|(key, _)| key).collect::<Vec<_>>();
+        let has_intents = !active.intents.is_empty();
+        if is_serializable && self.shards.prepared.has_reader_of(&keys.into_iter(), has_intents) {
+            return self.fail(context, request, changed_reads());
+        }
+        // Odd, while the intents that are written beside a prepared part get even timestamps: a
+        // commit at the timestamp of intents would share their fate.
+        let Some(vote) = context.tick_with_parity(1) else {
+            return self.await_stamp(context, request, None);
+        };
+        let part = Part {
+            is_serializable,
+            rows: active.overlay.iter().map(|(key, own)| (key.clone(), own.row.clone())).collect(),
+            locks: self.admissions.held_by(owner),
+            intents: active.intents.clone(),
+        };
+        let is_removal = part.rows.iter().all(|(key, row)| adds_no_row(key, row.is_some()));
+        let is_wide = blocks_all_reads(&part);
+        let participants = active.prepare.as_ref().expect("it is one").participants.clone();
+        let record = Arc::new(Record { stamp: vote, participants, part: Some(part) });
+        let group = self.group;
+        let mut entry = NewEntry::vote(txn, tables, |ops| record.put(group, txn, ops));
+        entry.is_removal = is_removal;
+        let (active, bytes) = (self.get(request), entry.body_bytes());
+        if let Err(error) = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes)) {
+            return self.fail(context, request, error);
+        }
+        active.stage = Stage::Proposed(Answer::default(), vote);
+        self.admissions.proposed(owner, vote, is_wide);
+        let reads = Some(self.take_reads(txn));
+        self.shards.prepared.insert(txn, Prepared { owner, record, reads, is_in_flight: true });
+        context.effects.push_back(Effect::Propose(group, request, entry));
+    }
+
+    /// Reports the state of a part, or logs its end.
+    pub(in crate::leader) fn resolve(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        txn: TxnId,
+        how: Resolution,
+    ) {
+        let group = self.group;
+        let is_ending = self.is_ending(txn);
+        let prepared = self.shards.prepared.get_mut(txn);
+        // The gateway asks again in a moment.
+        if !self.is_ready || is_ending || prepared.as_ref().is_some_and(|it| it.is_in_flight) {
+            return self.send_away(context, request);
+        }
+        let record = prepared.map(|prepared| Arc::clone(&prepared.record));
+        let known = match (&record, how) {
+            (Some(record), Resolution::Status) => Some(PartState::Prepared(record.stamp)),
+            (Some(_), _) => None,
+            (None, _) => context.shared.records.get(group, txn).map(|record| match record.part {
+                Some(_) => PartState::Prepared(record.stamp),
+                None => PartState::Committed(record.stamp),
+            }),
+        };
+        if let Some(state) = known {
+            return self.end_with(context, request, ShardReply::Part(state));
+        }
+        let commit = match (&record, how) {
+            (Some(_), Resolution::Commit(at)) => Some(at),
+            _ => None,
+        };
+        let is_observed = commit.is_none_or(|at| context.replica.observe(at));
+        let Some(now) = context.replica.tick().filter(|_| is_observed) else {
+            return self.send_away(context, request);
+        };
+        let forgotten = self.take_forgettable(context);
+        let mut entry = NewEntry::vote(txn, &[], |ops| {
+            write_resolution((group, txn), record.as_deref(), commit, ops);
+            forgotten.write(group, ops);
+        });
+        entry.is_removal = true;
+        match (self.shards.prepared.get_mut(txn), commit) {
+            (None, _) => self.end_transaction(txn),
+            (Some(prepared), commit) => {
+                prepared.is_in_flight = true;
+                match (commit, prepared.part()) {
+                    (Some(at), Part { intents, rows, .. }) if intents.is_empty() => {
+                        self.recent.wrote(at, rows.iter().map(|(key, _)| key));
+                    }
+                    (Some(at), _) => self.recent.wrote_much(at),
+                    (None, _) => mark!("a_prepared_part_is_aborted"),
+                }
+            }
+        }
+        let term = self.term;
+        let active = self.get(request);
+        let answer = Answer { count: commit.is_some().into(), ..Answer::default() };
+        (active.latched_in, active.stage) = (term, Stage::Proposed(answer, commit.unwrap_or(now)));
+        context.effects.push_back(Effect::Propose(group, request, entry));
+    }
+
+    /// Ends a Prepare or Resolve whose entry has ended. Returns false for any other request.
+    pub(in crate::leader) fn vote_ended(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        outcome: Outcome,
+    ) -> bool {
+        let active = self.get(request);
+        let state = match (&active.job, &active.stage) {
+            (_, Stage::Proposed(_, vote)) if active.prepare.is_some() => PartState::Prepared(*vote),
+            (Job::Shard(ShardWork::Resolve(..)), Stage::Proposed(answer, at)) => {
+                if answer.count > 0 { PartState::Committed(*at) } else { PartState::Never(*at) }
+            }
+            _ => return false,
+        };
+        // They are the part's now, or the next leader decides.
+        active.intents.clear();
+        self.note_logged(request, outcome == Outcome::Committed);
+        match outcome {
+            Outcome::Committed => self.end_with(context, request, ShardReply::Part(state)),
+            Outcome::Superseded => self.send_away(context, request),
+            Outcome::Unknown => self.fail(context, request, unknown_outcome()),
+        }
+        true
+    }
+
+    /// Notes whether the entry of a Prepare or Resolve has been applied, if the request is one.
+    pub(in crate::leader) fn note_logged(&mut self, request: RequestId, is_logged: bool) {
+        let term = self.term;
+        let active = self.get(request);
+        let (txn, is_prepared) = match active.job {
+            // A later term has restored its parts from the records.
+            _ if active.latched_in != term || term.is_none() => return,
+            Job::Shard(ShardWork::Resolve(txn, _)) => (txn, !is_logged),
+            _ if active.prepare.is_some() => (active.scope.txn, is_logged),
+            _ => return,
+        };
+        match self.shards.prepared.get_mut(txn) {
+            Some(prepared) if is_prepared => prepared.is_in_flight = false,
+            _ => self.drop_prepared(txn),
+        }
+    }
+
+    fn drop_prepared(&mut self, txn: TxnId) {
+        if let Some(prepared) = self.shards.prepared.remove(txn) {
+            self.let_go(prepared.owner);
+            self.freed.extend(std::mem::take(&mut self.shards.parked));
+        }
+    }
+
+    /// Drops what this leadership has kept in memory.
+    pub(in crate::leader) fn drop_shard_state(&mut self) {
+        let state = std::mem::take(&mut self.shards);
+        for owner in state.prepared.owners() {
+            self.let_go(owner);
+        }
+    }
+
+    /// Takes the locks of the parts that former leaders have prepared. Returns their intents.
+    pub(in crate::leader) fn restore_prepared(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Set<Timestamp> {
+        let records = context.shared.records.prepared(self.group);
+        if !records.is_empty() {
+            mark!("a_new_leader_restores_prepared_parts");
+            // Requests of an earlier term may still hold latches. They can no longer write.
+            let earlier = self.active.values().filter(|active| active.latched_in.is_some());
+            for owner in earlier.map(|active| active.scope.owner).collect::<Set<_>>() {
+                self.let_go(owner);
+            }
+        }
+        let mut intents = Set::new();
+        for (txn, record) in records {
+            let request = context.shared.next_request();
+            let prepared =
+                Prepared { owner: request | OWNERS, record, reads: None, is_in_flight: false };
+            let (owner, part) = (prepared.owner, prepared.part());
+            let locks =
+                if mutant!("prepared_locks_lost") { Vec::new() } else { part.locks.clone() };
+            let locked = self.admissions.lock(request, owner, locks);
+            assert_eq!(locked, Asked::Held, "prepared parts do not conflict with each other");
+            self.admissions.proposed(owner, prepared.record.stamp, blocks_all_reads(part));
+            intents.extend(&part.intents);
+            self.shards.prepared.insert(txn, prepared);
+        }
+        intents
+    }
+
+    /// Whether a prepared part holds one of these keys.
+    pub(in crate::leader) fn is_held_by_prepared(&self, keys: &[(Vec<u8>, Mode)]) -> bool {
+        self.shards.prepared.owners().any(|owner| {
+            keys.iter().any(|(key, _)| self.admissions.holds(owner, key, Mode::KeyShare))
+        })
+    }
+
+    /// The outcome of a transaction may be deleted.
+    pub(in crate::leader) fn forget(&mut self, context: &Context<'_>, txn: TxnId) {
+        let record = context.shared.records.get(self.group, txn);
+        if self.leads() && record.is_some_and(|record| record.part.is_none()) {
+            self.shards.forgettable.push(txn);
+        }
+    }
+
+    /// Deletes the outcomes that no other entry has taken along. If that fails, recovery finds them.
+    pub(super) fn log_forgets(&mut self, context: &mut Context<'_>) {
+        while !self.shards.forgettable.is_empty() {
+            let (group, forgotten) = (self.group, self.take_forgettable(context));
+            let mut entry =
+                NewEntry::vote(TxnId::default(), &[], |ops| forgotten.write(group, ops));
+            entry.is_removal = true;
+            context.effects.push_back(Effect::Propose(group, FORGETS, entry));
+        }
+    }
+
+    fn take_forgettable(&mut self, context: &Context<'_>) -> Forgotten {
+        let all = &mut self.shards.forgettable;
+        let outcomes = all.split_off(all.len().saturating_sub(FORGETS_MAX));
+        let horizon = &context.shared.horizon;
+        let intents = horizon.take_settled(self.group);
+        Forgotten { outcomes, intents, intents_upto: horizon.forgotten_upto(self.group) }
+    }
+
+    /// Takes what a transaction has read.
+    fn take_reads(&mut self, txn: TxnId) -> ReadSet {
+        self.transactions.get_mut(&txn).map(|it| std::mem::take(&mut it.reads)).unwrap_or_default()
+    }
+}
+
+/// Records that nobody needs any more.
+struct Forgotten {
+    outcomes: Vec<TxnId>,
+    intents: Vec<Timestamp>,
+    intents_upto: Timestamp,
+}
+
+impl Forgotten {
+    fn write(&self, group: phantom_base::GroupId, ops: &mut Batch) {
+        self.outcomes.iter().for_each(|txn| Record::delete(group, *txn, ops));
+        intents::forget_committed(group, &self.intents, self.intents_upto, ops);
+    }
+}
+
+/// Writes the end of a part: its rows and its outcome if it commits, else the end of its record.
+fn write_resolution(
+    (group, txn): (phantom_base::GroupId, TxnId),
+    record: Option<&Record>,
+    commit: Option<Timestamp>,
+    ops: &mut Batch,
+) {
+    let part = record.and_then(|record| record.part.as_ref());
+    for at in part.iter().flat_map(|part| &part.intents) {
+        commit.map_or(Fate::Aborted, Fate::Committed).write(group, *at, ops);
+    }
+    let (Some(record), Some(part), Some(commit)) = (record, part, commit) else {
+        return Record::delete(group, txn, ops);
+    };
+    for (key, row) in &part.rows {
+        match row {
+            Some(row) => ops.put_at(Keyspace(DATA), key, commit.0, &value_of(row)),
+            None => ops.delete_at(Keyspace(DATA), key, commit.0),
+        };
+    }
+    let participants = record.participants.clone();
+    Record { stamp: commit, participants, part: None }.put(group, txn, ops);
+}
+
+/// Whether every read must wait for a part, because its locks do not cover what it changes.
+fn blocks_all_reads(part: &Part) -> bool {
+    let is_schema_key =
+        |key: &[u8]| RelationId::parse(key).is_some_and(|(of, _)| of == RelationId::schema(of.set));
+    !part.intents.is_empty() || part.rows.iter().any(|(key, _)| is_schema_key(key))
+}
+
+/// The error for a Prepare whose transaction the leader no longer has.
+pub fn lost_registration() -> Error {
+    let message = "could not serialize access: a shard of the transaction has changed its leader";
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+        .with_hint("Nothing was committed; the transaction might succeed if retried.")
+}

@@ -1,0 +1,201 @@
+//! State common to all groups of a node: storage, the applied catalog, memory and the plan cache.
+
+use phantom_base::panics::contain;
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, Error, NodeId, Result, SecureRandom, SeededRandom, sqlstate};
+use phantom_lsm::Engine;
+use phantom_mvcc::{Horizon, Overlay};
+use phantom_runtime::Runtime;
+use phantom_sql::bound::codec;
+use phantom_sql::catalog::CatalogSnapshot;
+use phantom_sql::statement::Planned;
+use phantom_types::QueryMemory;
+use phantom_vfs::Vfs;
+
+use super::sequences::Sequences;
+use super::transactions::commits::Commits;
+use super::work::{Call, Query};
+use super::{ENTRY_BYTES_MAX, RequestId};
+use crate::cache::{Bounds, Cache};
+use crate::catalog::Catalog;
+use crate::commit_records::Records;
+use crate::indexes::{Surroundings, Watcher};
+
+/// The size limit of a cached plan's encoded tree, in bytes. A decoded plan takes several times as
+/// much, and statements with many rows are seldom sent twice.
+pub const PLAN_BYTES_MAX: usize = 64 << 10;
+/// Limits of the cache of plans received from peers.
+const PLANS: Bounds = Bounds { count: 4_096, bytes: 8 << 20, largest: PLAN_BYTES_MAX };
+
+/// State common to all groups of a node.
+pub struct Shared {
+    node: NodeId,
+    pub(crate) engine: Arc<Engine>,
+    /// The garbage collection horizon of row versions.
+    pub horizon: Arc<Horizon>,
+    /// Recently committed transactions.
+    pub commits: Arc<Commits>,
+    /// The prepared parts and outcomes of commits across groups.
+    pub records: Records,
+    /// Whether a request has waited long enough for the deadlock detector to look.
+    pub has_long_wait: bool,
+    /// How many deadlocks across groups were broken here.
+    pub deadlocks: u64,
+    /// The applied catalog.
+    pub(crate) catalog: Catalog,
+    /// The vector indexes of this node's replicas.
+    pub indexes: Watcher,
+    /// Memory limits and accounting for queries.
+    pub memory: QueryMemory,
+    plans: Cache<u128, Arc<Planned>>,
+    next_request: RequestId,
+    /// The source of randomness for volatile functions.
+    pub random: SecureRandom,
+    /// The number of statement restarts.
+    pub repeats: u64,
+    /// Whether a write is waiting for the clock to issue a timestamp.
+    pub awaits_stamps: bool,
+    /// Reserved sequence values.
+    pub(super) sequences: Sequences,
+    /// The size in bytes beyond which a transaction's writes are stored as intents.
+    pub intents_from_bytes: usize,
+    /// The clock for the timings of EXPLAIN ANALYZE.
+    pub clock: Option<Arc<dyn Clock>>,
+}
+
+impl Shared {
+    /// Creates the shared state of a node.
+    pub fn new(
+        node: NodeId,
+        engine: Arc<Engine>,
+        catalog: Catalog,
+        horizon: Arc<Horizon>,
+        memory: QueryMemory,
+    ) -> Self {
+        Self {
+            node,
+            engine,
+            records: Records::new(Arc::clone(&horizon)),
+            has_long_wait: false,
+            deadlocks: 0,
+            horizon,
+            commits: Arc::default(),
+            catalog,
+            indexes: Watcher::default(),
+            memory,
+            plans: Cache::new(PLANS),
+            next_request: 1,
+            random: SecureRandom::drawn(&mut SeededRandom::new(node.0.into())),
+            repeats: 0,
+            awaits_stamps: false,
+            sequences: Sequences::default(),
+            intents_from_bytes: ENTRY_BYTES_MAX / 2,
+            clock: None,
+        }
+    }
+
+    /// This node.
+    #[inline]
+    pub fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// The resources of this node's indexes, which use the leaders' catalog and horizon.
+    pub fn surroundings(
+        &self,
+        fs: Arc<dyn Vfs>,
+        runtime: &Arc<Runtime>,
+        clock: &Arc<dyn Clock>,
+    ) -> Surroundings {
+        Surroundings {
+            fs,
+            horizon: Arc::clone(&self.horizon),
+            catalog: self.catalog.clone(),
+            runtime: Arc::clone(runtime),
+            clock: Arc::clone(clock),
+            watcher: self.indexes.clone(),
+        }
+    }
+
+    pub(super) fn next_request(&mut self) -> RequestId {
+        let next = self.next_request;
+        self.next_request += 1;
+        next
+    }
+
+    /// Whether a gateway is that of this node.
+    pub(super) fn is_here(&self, gateway: NodeId) -> bool {
+        gateway == self.node
+    }
+
+    /// Whether a query names descriptors that this node has not applied yet, but its gateway has.
+    pub(super) fn lacks_catalog_of(
+        &mut self,
+        query: &Query,
+        catalog_version: u64,
+        own: &Overlay,
+    ) -> bool {
+        let database = query.eval.format.names.database();
+        // A local plan was bound to this node's catalog, so only a remote one can be ahead.
+        matches!(query.call, Call::Remote { .. })
+            && catalog_version > self.catalog.snapshot().version()
+            && self.planned(&query.call, own, database).is_err_and(|error| is_stale_schema(&error))
+    }
+
+    /// The plan that a query names, bound to the descriptors that this node has applied or that its
+    /// transaction has written; `None` if its gateway has to send it first.
+    pub(super) fn planned(
+        &mut self,
+        call: &Call,
+        own: &Overlay,
+        database: Option<u32>,
+    ) -> Result<Option<Arc<Planned>>> {
+        let snapshot = self.catalog.seen_by(own, database)?;
+        let (hash, tree) = match call {
+            Call::Local { planned, .. } if is_current(planned, &snapshot) => {
+                return Ok(Some(planned.clone()));
+            }
+            Call::Local { .. } => return Err(stale_schema()),
+            Call::Remote { hash, tree, .. } => (hash, tree),
+        };
+        if let Some(known) = self.plans.get(hash).filter(|known| is_current(known, &snapshot)) {
+            return Ok(Some(known.clone()));
+        }
+        let Some(tree) = tree else { return Ok(None) };
+        let decoded = contain("decoding of a plan", || codec::decode(tree))?;
+        let mut tables = Vec::with_capacity(decoded.relations.len());
+        for relation in &decoded.relations {
+            let table = snapshot
+                .table_by_oid(relation.table)
+                .filter(|table| table.version == relation.version)
+                .ok_or_else(stale_schema)?;
+            tables.push(table.clone());
+        }
+        let classify = || Ok(Planned::from_parts(decoded, tree.clone(), tables));
+        let planned = Arc::new(contain("decoding of a plan", classify)?);
+        if planned.hash != *hash {
+            return Err(Error::internal("a plan is not the one that its hash names"));
+        }
+        self.plans.insert(planned.hash, planned.clone(), tree.len());
+        Ok(Some(planned))
+    }
+}
+
+/// Whether a plan's table descriptors match those of the catalog snapshot.
+fn is_current(planned: &Planned, snapshot: &CatalogSnapshot) -> bool {
+    planned.tables.iter().all(|table| snapshot.holds(table))
+}
+
+/// The internal error for descriptors that changed after a statement was bound. The gateway binds
+/// the statement again, so the client does not see it.
+pub fn stale_schema() -> Error {
+    Error::new(sqlstate::SERIALIZATION_FAILURE, STALE_SCHEMA)
+}
+
+/// Whether an error, raised here or at a peer, is `stale_schema`.
+pub fn is_stale_schema(error: &Error) -> bool {
+    error.sqlstate == sqlstate::SERIALIZATION_FAILURE && error.message == STALE_SCHEMA
+}
+
+/// The message by which a gateway recognises `stale_schema`.
+const STALE_SCHEMA: &str = "the schema changed while the statement was prepared";

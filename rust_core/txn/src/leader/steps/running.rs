@@ -1,0 +1,150 @@
+//! Execution of a query on a worker, one step at a time.
+
+use phantom_base::Result;
+use phantom_base::panics::contain;
+use phantom_base::sync::{Arc, AtomicBool, Ordering};
+use phantom_mvcc::Reader;
+use phantom_sql::execute::{Exchange, Storage};
+use phantom_sql::execute::{Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget};
+
+use crate::leader::rows::rows_for;
+use crate::leader::transactions::snapshots::StorageCheck;
+use crate::leader::turns::cancelled;
+use crate::leader::work::Rows;
+
+/// The size of one part of a statement's writes, in bytes. The node's thread can lock and validate that
+/// much in a few milliseconds.
+pub(super) const PART_BYTES: usize = 512 << 10;
+
+/// The execution state of a query.
+pub struct Running {
+    /// A check to run on the snapshot before the first step.
+    pub(super) check: Option<(StorageCheck, Reader)>,
+    /// The input from which the first step builds `fragment`.
+    pub(super) input: Option<Box<FragmentInput>>,
+    pub(super) fragment: Option<Box<Fragment>>,
+    /// Writes still to be handed over in parts, when they are too large to buffer at the gateway.
+    pub(super) writes: std::vec::IntoIter<RowWrite>,
+    /// The rest of the result, held until all writes are handed over.
+    pub(super) finished: Option<Finished>,
+    pub(super) storage: Arc<dyn Storage>,
+    pub(super) budget: StepBudget,
+    /// The size in bytes beyond which writes are handed over in parts.
+    pub(super) intents_from_bytes: usize,
+    /// The size of those parts.
+    pub(super) part_bytes: usize,
+    pub(super) is_local: bool,
+    pub(super) is_cancelled: Arc<AtomicBool>,
+}
+
+/// A query returned by a worker after a step.
+pub struct Stepped {
+    /// The query.
+    pub running: Box<Running>,
+    /// The result of the step.
+    pub result: Result<Progress>,
+}
+
+/// The result of a step.
+pub enum Progress {
+    /// Rows to return.
+    Rows(Vec<Rows>),
+    /// A part of the query's writes.
+    Writes(Vec<RowWrite>),
+    /// The query has finished.
+    Done(Finished),
+}
+
+impl Running {
+    /// A query that runs at its gateway. Its writes are split among groups, so it hands over larger parts.
+    pub fn spanning(
+        input: FragmentInput,
+        storage: Arc<dyn Storage>,
+        check: Option<(StorageCheck, Reader)>,
+        intents_from_bytes: usize,
+        is_cancelled: Arc<AtomicBool>,
+    ) -> Box<Self> {
+        Box::new(Self {
+            check,
+            input: Some(Box::new(input)),
+            fragment: None,
+            writes: Vec::new().into_iter(),
+            finished: None,
+            storage,
+            budget: StepBudget::WORKER,
+            intents_from_bytes,
+            part_bytes: intents_from_bytes,
+            is_local: true,
+            is_cancelled,
+        })
+    }
+
+    /// Runs one step on a worker. Returns the query as `Err` if the budget ran out before any result.
+    pub fn step(mut self: Box<Self>) -> std::result::Result<Stepped, Box<Self>> {
+        let progress = if self.is_cancelled.load(Ordering::Relaxed) {
+            Err(cancelled())
+        } else {
+            contain("executor", || self.progress())
+        };
+        match progress.transpose() {
+            Some(result) => Ok(Stepped { running: self, result }),
+            None => Err(self),
+        }
+    }
+
+    /// The values that the query has drawn from sequences so far.
+    pub fn drawn(&self) -> phantom_types::SequenceNews {
+        self.fragment.as_ref().map(|fragment| fragment.drawn()).unwrap_or_default()
+    }
+
+    /// `None` if the budget was used up.
+    fn progress(&mut self) -> Result<Option<Progress>> {
+        if let Some((check, snapshot)) = self.check.take() {
+            check.run(&snapshot)?;
+        }
+        if let Some(input) = self.input.take() {
+            self.fragment = Some(Box::new(Fragment::new(*input)?));
+        }
+        if let Some(part) = self.next_part() {
+            return Ok(Some(part));
+        }
+        let fragment = self.fragment.as_mut().expect("the first step makes it");
+        let step = fragment.step(&*self.storage, self.budget)?;
+        Ok(match step {
+            Step::Batch(batch) => Some(Progress::Rows(rows_for(self.is_local, batch))),
+            Step::Yield if fragment.written_bytes() > self.intents_from_bytes => {
+                self.writes = fragment.take_writes().into_iter();
+                self.next_part()
+            }
+            // The node's thread parks it until its fragments deliver.
+            Step::Yield if self.storage.exchange().is_some_and(Exchange::is_starved) => {
+                Some(Progress::Rows(Vec::new()))
+            }
+            Step::Yield => None,
+            Step::Done(mut finished) => {
+                let bytes: usize = finished.writes.iter().map(RowWrite::size_bytes).sum();
+                if bytes <= self.intents_from_bytes {
+                    return Ok(Some(Progress::Done(finished)));
+                }
+                self.writes = std::mem::take(&mut finished.writes).into_iter();
+                self.finished = Some(finished);
+                self.next_part()
+            }
+        })
+    }
+
+    /// The next part of the writes or, after the last part, the final result.
+    fn next_part(&mut self) -> Option<Progress> {
+        if self.writes.as_slice().is_empty() {
+            return self.finished.take().map(Progress::Done);
+        }
+        let mut bytes = 0;
+        let is_in_part = |write: &&RowWrite| {
+            let is_first = bytes == 0;
+            bytes += write.size_bytes();
+            is_first || bytes <= self.part_bytes
+        };
+        let count = self.writes.as_slice().iter().take_while(is_in_part).count();
+        Some(Progress::Writes(self.writes.by_ref().take(count).collect()))
+    }
+}

@@ -1,0 +1,152 @@
+//! Advisory locks: locks on keys of a relation that has no rows. The application defines their meaning.
+//!
+//! - Transaction-level locks end with their transaction. Session-level locks belong to a separate
+//!   transaction, which is registered like any other and is ended by its gateway or by the loss of the link.
+//! - A holder relies on mutual exclusion, but a leader change or a broken link drops its locks, and others
+//!   may then take them. Every statement of such a session therefore names its locks (`Held`) and is refused
+//!   if they are gone. Entries proposed in the lock's term precede everything that the next holder sees.
+//! - A lock is reported as granted only after a barrier, so a deposed leader grants none.
+
+use phantom_base::{Error, Map, Severity, sqlstate};
+use phantom_mvcc::Mode;
+use phantom_mvcc::key::RelationId;
+use phantom_replication::entry::TxnId;
+
+use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::transactions::locks::LOCK_BYTES;
+use crate::leader::work::{Advisory, AdvisoryAsk, Held, Shown};
+use crate::leader::{Context, GroupLeader, RequestId};
+
+/// The limit on the number of locks in one listing.
+const SHOWN_MAX: usize = 10_000;
+
+impl GroupLeader {
+    /// Whether this leader still has the advisory locks that a session claims to hold.
+    pub(in crate::leader) fn has_locks_of(&self, held: Option<Held>) -> bool {
+        held.is_none_or(|Held { txn, grant }| {
+            let transaction = self.transactions.get(&txn);
+            let has_owner = transaction.is_some_and(|transaction| transaction.owner == grant.owner);
+            self.term == Some(grant.term) && has_owner
+        })
+    }
+
+    /// Links a request's lock owner to its session's other owner, so that the session cannot block itself.
+    /// Returns whether the request is for advisory locks.
+    pub(in crate::leader) fn accompany(&mut self, request: RequestId) -> bool {
+        let active = self.get(request);
+        let (owner, held) = (active.scope.owner, active.scope.held);
+        let advisory =
+            if let Job::Advisory(advisory) = &active.job { Some(advisory) } else { None };
+        let is_advisory = advisory.is_some();
+        let beside = advisory.and_then(|advisory| advisory.beside).or(held.map(|held| held.txn));
+        let other = beside.and_then(|txn| self.transactions.get(&txn)).map(|other| other.owner);
+        if let Some(other) = other.filter(|other| *other != owner) {
+            self.admissions.accompany(owner, other);
+        }
+        is_advisory
+    }
+
+    /// Takes or releases advisory locks as a request specifies.
+    pub(in crate::leader) fn advise(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let term = self.term;
+        let active = self.get(request);
+        active.latched_in = term;
+        let owner = active.scope.owner;
+        let Job::Advisory(Advisory { ask, .. }) = &active.job else {
+            unreachable!("the caller matched the job")
+        };
+        match ask.clone() {
+            AdvisoryAsk::Take { key, mode, waits: false }
+                if self.admissions.is_taken(owner, &key, mode) =>
+            {
+                self.advised(context, request, false);
+            }
+            AdvisoryAsk::Take { .. } => self.lock(context, request),
+            AdvisoryAsk::Leave(locks) => {
+                self.lower(owner, &locks);
+                self.advised(context, request, true);
+            }
+        }
+    }
+
+    /// Replies to an advisory lock request, after a barrier has confirmed that this node leads.
+    pub(in crate::leader) fn advised(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        is_done: bool,
+    ) {
+        let scope = &self.get(request).scope;
+        let (txn, owner) = (scope.txn, scope.owner);
+        let held = self.admissions.mark(owner);
+        let Some(transaction) = self.transactions.get_mut(&txn) else {
+            return self.outlived(context, request);
+        };
+        if !transaction.locked.is_counted() {
+            transaction.locked = context.shared.memory.share();
+        }
+        if let Err(error) = transaction.locked.resize(held * LOCK_BYTES) {
+            self.fail(context, request, error);
+            return;
+        }
+        let answer =
+            Answer { count: u64::from(is_done), locks_rows: held > 0, ..Answer::default() };
+        self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
+    }
+
+    /// The advisory locks of a session.
+    pub(in crate::leader) fn advisory_locks_of(&self, held: Option<Held>) -> Vec<(Vec<u8>, Mode)> {
+        held.map(|held| self.admissions.held_by(held.grant.owner)).unwrap_or_default()
+    }
+
+    /// The pids of the sessions that hold or want locks, by owner.
+    pub(in crate::leader) fn pids(&self) -> Map<u64, u32> {
+        let active = self.active.values().map(|active| (active.scope.owner, active.scope.pid));
+        active.chain(self.transactions.values().map(|it| (it.owner, it.pid))).collect()
+    }
+
+    /// Lists all advisory and schema locks, and the row locks that have waiters.
+    pub(in crate::leader) fn shown_locks(&self) -> Vec<(Vec<u8>, u64)> {
+        let schemas = RelationId::schema(RelationId::ADVISORY.set);
+        let pids = self.pids();
+        let is_wanted = |key: &[u8]| {
+            let relation = RelationId::parse(key).map(|(relation, _)| relation);
+            relation.is_some_and(|it| it == RelationId::ADVISORY || it == schemas)
+        };
+        let shown = self.admissions.shown(is_wanted).into_iter().take(SHOWN_MAX);
+        let shown = shown.map(|(key, owner, mode, is_held)| {
+            let pid = pids.get(&owner).copied().unwrap_or_default();
+            (key.to_vec(), Shown { pid, mode, is_held }.into())
+        });
+        shown.collect()
+    }
+
+    /// Releases or downgrades advisory locks of an open transaction.
+    pub(in crate::leader) fn leave_locks(&mut self, txn: TxnId, locks: &[(Vec<u8>, Option<Mode>)]) {
+        if let Some(owner) = self.transactions.get(&txn).map(|transaction| transaction.owner) {
+            self.lower(owner, locks);
+        }
+    }
+
+    fn lower(&mut self, owner: u64, locks: &[(Vec<u8>, Option<Mode>)]) {
+        for (key, left) in locks.iter().filter(|(_, left)| left.is_some()) {
+            self.freed.extend(self.admissions.lower(owner, key, *left));
+        }
+        let gone = locks.iter().filter(|(_, left)| left.is_none());
+        let mut gone: Vec<_> = gone.map(|(key, _)| key.clone()).collect();
+        gone.sort_unstable();
+        self.freed.extend(self.admissions.release(owner, 0, &gone));
+    }
+}
+
+/// The fatal error for a session whose advisory locks were lost with their leader or the link to it. The
+/// session ends, as it would if a single server had failed.
+pub fn lost_advisory_locks() -> Error {
+    let message = "terminating connection because its advisory locks were lost";
+    Error::new(sqlstate::ADMIN_SHUTDOWN, message)
+        .with_severity(Severity::Fatal)
+        .with_detail(
+            "The leader that had them changed, or the way to it was cut; others may hold them now.",
+        )
+        .with_hint("The statement was not run. Connect again and take the locks anew.")
+}

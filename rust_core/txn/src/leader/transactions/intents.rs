@@ -1,0 +1,336 @@
+//! Transactions too large for one log entry, which write intents (`phantom_mvcc::intents`).
+//!
+//! Up to a size limit, a transaction's writes are buffered at its gateway and commit in one entry. Writes
+//! beyond the limit go into the group at once as uncommitted intents, in several entries with a timestamp
+//! each. The commit is still a single entry, which lists those timestamps.
+//!
+//! - Rows are locked while their entry is in flight; afterwards the intents exclude other writers. A
+//!   writer that finds an intent waits for its transaction, as it would for a lock.
+//! - The intents of a statement that fails or restarts are abandoned, as are those of a transaction that
+//!   ends without a commit. They are aborted in memory at once, and in the log as soon as possible.
+//! - Only the leader of the term in which intents were written commits them. The next leader aborts all
+//!   open intents, except those of prepared parts, before it admits a write.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Set, Timestamp, mutant};
+use phantom_lsm::Keyspace;
+use phantom_mvcc::key::{DATA, RelationId, value_of};
+use phantom_mvcc::{Asked, Fate, Mode, Own};
+use phantom_raft::Outcome;
+use phantom_sql::bound::WhenTaken;
+
+use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
+use phantom_sql::execute::{RowWrite, concurrent_update};
+
+use super::locks::not_available;
+use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::admit::deadlock;
+use crate::leader::commit::{KeyedWrite, check_write_bytes};
+
+use crate::leader::turns::cancelled;
+use crate::leader::work::{Fragment, ShardWork, Verdict};
+use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};
+
+/// Abandoned intents, by the progress of their abort.
+#[derive(Debug, Default)]
+pub(in crate::leader) struct GivenUp {
+    /// Not yet aborted in memory.
+    new: Vec<Timestamp>,
+    /// Aborted in memory, but not in the log.
+    unlogged: Vec<Timestamp>,
+    /// Listed in the abort entry that is in flight.
+    proposed: Vec<Timestamp>,
+}
+
+/// The key that a transaction locks while its intents at `at` are open, so that others can wait for them.
+pub(super) fn key_of_intents(at: Timestamp) -> Vec<u8> {
+    RelationId::INTENTS.key(&at.0.to_be_bytes())
+}
+
+impl GroupLeader {
+    /// Whether a transaction lists intents that this leader does not know, as after a leader change.
+    pub(in crate::leader) fn has_lost_intents(&self, fragment: &Fragment) -> bool {
+        let known = self.transactions.get(&fragment.txn).map(|transaction| &transaction.intents);
+        let is_known = |at: &u64| known.is_some_and(|known| known.contains(&Timestamp(*at)));
+        !fragment.intents.iter().all(is_known) && !mutant!("lost_intents_trusted")
+    }
+
+    /// Removes and returns the intents that a commit lists in `wanted`. The others were rolled back and
+    /// are abandoned.
+    pub(in crate::leader) fn take_intents(&mut self, txn: TxnId, wanted: &[u64]) -> Vec<Timestamp> {
+        let transaction = self.transactions.get_mut(&txn);
+        let all = transaction.map(|it| std::mem::take(&mut it.intents)).unwrap_or_default();
+        let is_wanted = |at: &Timestamp| wanted.binary_search(&at.0).is_ok();
+        let (commits, given_up): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
+        self.given_up.new.extend(given_up);
+        commits
+    }
+
+    /// Hands the intents of a successful statement to its open transaction, and returns them.
+    pub(in crate::leader) fn keep_intents(&mut self, request: RequestId) -> Vec<Timestamp> {
+        let active = self.get(request);
+        if !active.scope.keeps() {
+            return Vec::new();
+        }
+        let (txn, intents) = (active.scope.txn, std::mem::take(&mut active.intents));
+        if let Some(transaction) = self.transactions.get_mut(&txn) {
+            transaction.intents.extend(&intents);
+        }
+        intents
+    }
+
+    /// Whether a statement's writes are too large to buffer at the gateway and must become intents.
+    pub(in crate::leader) fn writes_intents(
+        &mut self,
+        context: &Context<'_>,
+        request: RequestId,
+        writes: &[RowWrite],
+    ) -> bool {
+        let active = self.get(request);
+        if let Job::Point(job) = &active.job
+            && active.scope.has_snapshot()
+            && !job.is_insert()
+        {
+            // Its row versions must be validated at commit, which does not happen for intents.
+            return false;
+        }
+        let before = active.overlay.size_bytes();
+        let all = before + writes.iter().map(RowWrite::size_bytes).sum::<usize>();
+        all > context.shared.intents_from_bytes
+    }
+
+    /// Proposes latched and validated writes as intents. Afterwards the request is answered with `then`,
+    /// or continues if that is `None`.
+    pub(in crate::leader) fn write_intents<'a>(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        tables: &[BoundTable],
+        writes: impl Iterator<Item = KeyedWrite<'a>>,
+        then: Option<Answer>,
+    ) {
+        if !self.is_in_its_term(request) {
+            return self.outlived(context, request);
+        }
+        if let Err(error) = self.check_schema(context.shared, request, tables) {
+            return self.prove(context, request, true, Err(error));
+        }
+        // While parts are prepared, use an even timestamp: they commit at odd ones.
+        let at = if self.shards.prepared.is_empty() {
+            context.replica.tick()
+        } else {
+            context.tick_with_parity(0)
+        };
+        let Some(at) = at else {
+            return self.await_stamp(context, request, then);
+        };
+        phantom_base::mark!("a_transaction_writes_intents");
+        let group = self.group;
+        let active = self.get(request);
+        let (txn, owner) = (active.scope.txn, active.scope.owner);
+        // A row buffered at the gateway would hide an intent, so writes over such rows are buffered too.
+        let (at_home, new): (Vec<_>, Vec<_>) =
+            writes.partition(|(key, ..)| active.overlay.get(key).is_some());
+        let is_removal = at_home.iter().chain(&new).all(|(_, row, _)| row.is_none());
+        active.kept.extend(
+            at_home
+                .into_iter()
+                .map(|(key, row, seen)| (key, Own { row: row.map(Arc::from), seen })),
+        );
+        let mut keys = Vec::with_capacity(new.len());
+        let mut entry = NewEntry::intents(txn, tables, |ops| {
+            Fate::Pending.write(group, at, ops);
+            for (key, row, _) in new {
+                match row {
+                    Some(row) => ops.put_at(Keyspace(DATA), &key, at.0, &value_of(row)),
+                    None => ops.delete_at(Keyspace(DATA), &key, at.0),
+                };
+                keys.push(key);
+            }
+        });
+        entry.is_removal = is_removal;
+        let bytes = entry.body_bytes();
+        let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
+        if let Err(error) = held {
+            return self.fail(context, request, error);
+        }
+        keys.sort_unstable();
+        active.intents.push(at);
+        active.stage = Stage::Writing(keys, then);
+        context.shared.horizon.set_fate(group, at, Fate::Pending);
+        let locked = self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::Update)]);
+        assert_eq!(locked, Asked::Held, "nobody knows of intents before they are written");
+        context.effects.push_back(Effect::Propose(group, request, entry));
+    }
+
+    /// Handles the outcome of an intents entry. Once it is committed, the intents replace the row locks.
+    pub(in crate::leader) fn intents_written(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        (keys, then): (Vec<Vec<u8>>, Option<Answer>),
+        outcome: Outcome,
+    ) {
+        if outcome != Outcome::Committed || !self.is_in_its_term(request) {
+            // The intents were never visible and will never commit, so a retry is safe.
+            return self.outlived(context, request);
+        }
+        let active = self.get(request);
+        if active.is_cancelled {
+            return self.fail(context, request, cancelled());
+        }
+        let (owner, mark) = (active.scope.owner, active.scope.mark);
+        self.freed.extend(self.admissions.release(owner, mark, &keys));
+        match then {
+            Some(answer) => self.answer(context, request, Ok(answer), Timestamp::MIN),
+            None => self.part_written(context, request),
+        }
+    }
+
+    /// Filters `open` down to the intents of other transactions, which the request must not overwrite.
+    pub(in crate::leader) fn of_others(
+        &self,
+        request: RequestId,
+        mut open: Vec<Timestamp>,
+    ) -> Vec<Timestamp> {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let transaction = self.transactions.get(&active.scope.txn);
+        open.retain(|at| {
+            let is_own = active.intents.contains(at)
+                || transaction.is_some_and(|transaction| transaction.intents.contains(at));
+            !is_own
+        });
+        open
+    }
+
+    /// Makes a request wait for another transaction's intents on its rows, after releasing its own
+    /// latches.
+    pub(in crate::leader) fn wait_for_intents(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        at: Timestamp,
+    ) {
+        if let Some(table) = self.will_not_wait(request) {
+            return self.fail(context, request, not_available(&table));
+        }
+        let active = self.get(request);
+        if let Job::Commit(_) = active.job {
+            // The transaction held this row's lock and has lost it.
+            return self.fail(context, request, concurrent_update());
+        }
+        if let Job::Shard(ShardWork::Apply(_, false)) = active.job {
+            self.release(request);
+            return self.give_verdict(context, request, Verdict::Busy);
+        }
+        phantom_base::mark!("a_write_waits_for_intents");
+        active.stage = Stage::Intents(at);
+        let (owner, mark) = (active.scope.owner, active.scope.mark);
+        let locked = active.job.latched_keys(&active.overlay);
+        let mut keys: Vec<Vec<u8>> = locked.into_iter().map(|(key, _)| key).collect();
+        keys.sort_unstable();
+        self.freed.extend(self.admissions.release(owner, mark, &keys));
+        match self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::KeyShare)]) {
+            // The intents have been committed or aborted meanwhile.
+            Asked::Held => self.freed.push_back(request),
+            Asked::Waits => self.begin_to_wait(context, request),
+            Asked::Deadlock => self.fail(context, request, deadlock()),
+        }
+    }
+
+    /// Requests a write's latches again after the intents that it waited for were committed or aborted.
+    pub(in crate::leader) fn has_waited(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        at: Timestamp,
+    ) {
+        let active = self.get(request);
+        active.waits_until = None;
+        let (owner, mark) = (active.scope.owner, active.scope.mark);
+        self.freed.extend(self.admissions.release(owner, mark, &[key_of_intents(at)]));
+        self.latch(context, request);
+    }
+
+    /// The name of the table whose rows the request locks with NOWAIT, if any.
+    fn will_not_wait(&self, request: RequestId) -> Option<String> {
+        match &self.active.get(&request)?.job {
+            Job::Point(job) => {
+                job.lock().filter(|lock| lock.taken == WhenTaken::Fail)?;
+                job.tables().first().map(|table| table.name.clone())
+            }
+            Job::Steps(job) => {
+                let row = job.locks().iter().find(|row| row.taken == WhenTaken::Fail)?;
+                Some(row.table.name.clone())
+            }
+            Job::Shard(ShardWork::Apply(apply, _)) => {
+                Some(apply.nowait_table.clone()).filter(|name| !name.is_empty())
+            }
+            _ => None,
+        }
+    }
+
+    /// Queues intents to be aborted.
+    pub(in crate::leader) fn give_up_intents(
+        &mut self,
+        intents: impl IntoIterator<Item = Timestamp>,
+    ) {
+        if self.leads() {
+            self.given_up.new.extend(intents);
+        }
+    }
+
+    /// Abandons the intents that former leaders left open, except those of `prepared` parts.
+    pub(in crate::leader) fn give_up_open_intents(
+        &mut self,
+        context: &Context<'_>,
+        prepared: &Set<Timestamp>,
+    ) {
+        let open = context.shared.horizon.pending(self.group);
+        self.give_up_intents(open.into_iter().filter(|at| !prepared.contains(at)));
+    }
+
+    /// Drops the queue of aborts when leadership is lost. The next leader resolves those intents.
+    pub(in crate::leader) fn forget_given_up(&mut self) {
+        self.given_up = GivenUp::default();
+    }
+
+    /// Aborts abandoned intents. Must run before any request reads rows that they may cover.
+    pub(in crate::leader) fn abort_intents(&mut self, context: &mut Context<'_>) {
+        if self.given_up.new.is_empty() {
+            return;
+        }
+        let new = std::mem::take(&mut self.given_up.new);
+        for at in &new {
+            context.shared.horizon.set_fate(self.group, *at, Fate::Aborted);
+        }
+        self.given_up.unlogged.extend(new);
+        self.log_aborts(context);
+    }
+
+    fn log_aborts(&mut self, context: &mut Context<'_>) {
+        let GivenUp { unlogged, proposed, .. } = &mut self.given_up;
+        if unlogged.is_empty() || !proposed.is_empty() {
+            return;
+        }
+        std::mem::swap(unlogged, proposed);
+        let group = self.group;
+        let mut entry = NewEntry::intents(TxnId::default(), &[], |ops| {
+            for at in &*proposed {
+                Fate::Aborted.write(group, *at, ops);
+            }
+        });
+        entry.is_removal = true;
+        context.effects.push_back(Effect::Propose(group, ABORTS, entry));
+    }
+
+    /// Handles the outcome of an abort entry. Aborts that were not logged join the next such entry.
+    pub(in crate::leader) fn aborts_ended(&mut self, context: &mut Context<'_>, are_logged: bool) {
+        let proposed = std::mem::take(&mut self.given_up.proposed);
+        if are_logged {
+            self.log_aborts(context);
+        } else {
+            self.given_up.unlogged.extend(proposed);
+        }
+    }
+}

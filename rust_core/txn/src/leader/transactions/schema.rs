@@ -1,0 +1,139 @@
+//! Table locks, which order schema changes against concurrent statements.
+//!
+//! The lock on a table's schema key is its table lock. A schema change holds it in UPDATE mode until it
+//! commits. A transaction that writes or locks rows holds it in SHARE mode, so neither begins before the
+//! other has ended, as in PostgreSQL. LOCK TABLE uses all four modes. Plain reads take no lock.
+//!
+//! An autocommit statement normally takes no table lock. It waits for a schema change in progress. If one
+//! begins before the statement is proposed, the statement is refused, is bound again, and then waits.
+
+use phantom_base::Error;
+use phantom_base::sync::Arc;
+use phantom_mvcc::Overlay;
+use phantom_mvcc::key::RelationId;
+use phantom_mvcc::{Admissions, Mode, Owner, Reads};
+use phantom_replication::entry::{BoundTable, TxnId};
+use phantom_sql::catalog::Table;
+
+use crate::catalog::number_key;
+use crate::leader::active::Job;
+use crate::leader::shared::{Shared, stale_schema};
+use crate::leader::work::{ShardWork, Then};
+use crate::leader::{GroupLeader, RequestId};
+
+/// The mode in which writers hold the schema keys of their tables.
+pub const WRITER: Mode = Mode::Share;
+
+/// The key of the row that stores a table's schema version, apart from its descriptor.
+pub fn schema_key(table: &Table) -> Vec<u8> {
+    schema_key_in(table.colocation, table.oid)
+}
+
+/// A table's schema key in a given set. Each shard of a distributed table has its own.
+pub fn schema_key_in(set: u32, oid: u32) -> Vec<u8> {
+    RelationId::schema(set).key(&number_key(oid))
+}
+
+/// The locks on schema keys, from the point of view of one owner.
+#[derive(Clone, Copy)]
+pub struct SchemaLocks<'a> {
+    admissions: &'a Admissions,
+    set: u32,
+    owner: Owner,
+}
+
+impl SchemaLocks<'_> {
+    /// Whether another owner keeps writers out of a table or sequence, or waits to.
+    pub fn is_closed(self, oid: u32) -> bool {
+        let schema = RelationId::schema(self.set);
+        !self.admissions.is_free(&schema.prefix(), &schema.end())
+            && self.admissions.is_taken(self.owner, &schema_key_in(self.set, oid), WRITER)
+    }
+}
+
+impl GroupLeader {
+    /// The locks on schema keys as an owner sees them.
+    pub(in crate::leader) fn schema_locks_for(&self, owner: Owner) -> SchemaLocks<'_> {
+        SchemaLocks { admissions: &self.admissions, set: self.set(), owner }
+    }
+
+    /// The locks on schema keys as a transaction sees them. `new` is its owner if it is not registered here.
+    pub(in crate::leader) fn schema_locks_of(&self, txn: TxnId, new: Owner) -> SchemaLocks<'_> {
+        self.schema_locks_for(self.transactions.get(&txn).map_or(new, |it| it.owner))
+    }
+
+    /// Widens the reads of a request with a snapshot while one of its tables is being changed, so that it waits
+    /// for a change that commits below the snapshot. Otherwise it could see rows that its next statement misses.
+    pub(in crate::leader) fn with_schema_changes(&self, request: RequestId, reads: Reads) -> Reads {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let is_changing = |table: &Arc<Table>| self.is_changing(active.scope.owner, table.oid);
+        if active.scope.has_snapshot() && active.job.tables().iter().any(is_changing) {
+            return Reads::Span(Vec::new(), vec![u8::MAX]);
+        }
+        reads
+    }
+
+    /// The table locks that a request takes in addition to its row locks.
+    pub(in crate::leader) fn schema_locks(&self, request: RequestId) -> Vec<(Vec<u8>, Mode)> {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let mode = match &active.job {
+            Job::Steps(job) if job.takes_tables() => Mode::Update,
+            Job::Shard(ShardWork::Apply(apply, _)) if apply.then == Then::HoldTables => {
+                Mode::Update
+            }
+            _ => WRITER,
+        };
+        let is_alone =
+            !active.scope.keeps() && !matches!(active.job, Job::Commit(_)) && mode == WRITER;
+        let is_wanted =
+            |table: &BoundTable| !is_alone || self.is_changing(active.scope.owner, table.oid);
+        let tables = active.job.bound_tables().into_iter().filter(is_wanted);
+        tables.map(|table| (schema_key_in(self.set(), table.oid), mode)).collect()
+    }
+
+    /// Whether another owner is changing a table, or waits to.
+    fn is_changing(&self, owner: Owner, oid: u32) -> bool {
+        self.schema_locks_for(owner).is_closed(oid)
+    }
+
+    /// Whether the request's transaction already holds exclusive locks on all of its tables, so that no other
+    /// transaction writes their rows.
+    pub(in crate::leader) fn has_schema(&self, request: RequestId) -> bool {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let owner = active.scope.owner;
+        let mut tables = active.job.tables().iter();
+        tables.all(|table| self.admissions.holds(owner, &schema_key(table), Mode::Update))
+    }
+
+    /// Whether a request's tables still have the schema versions that it was bound to.
+    pub(in crate::leader) fn has_its_schema(&self, shared: &Shared, request: RequestId) -> bool {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let tables = active.job.bound_tables();
+        tables.iter().all(|table| self.is_current(shared, &active.overlay, *table))
+    }
+
+    /// Whether a table's schema key in this group has the version that a statement was bound to.
+    fn is_current(&self, shared: &Shared, own: &Overlay, table: BoundTable) -> bool {
+        shared.catalog.schema_version(self.set(), table.oid, own) == Some(table.version)
+    }
+
+    /// Checks that the tables still have their bound versions and that no schema change is pending. Nothing
+    /// can come between this check and the proposal, because a step's effects are carried out before the next
+    /// step.
+    ///
+    /// # Errors
+    /// `stale_schema`, which makes the gateway bind the statement again.
+    pub(in crate::leader) fn check_schema(
+        &self,
+        shared: &Shared,
+        request: RequestId,
+        tables: &[BoundTable],
+    ) -> Result<(), Error> {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let is_stale = |table: &BoundTable| {
+            !self.is_current(shared, &active.overlay, *table)
+                || self.is_changing(active.scope.owner, table.oid)
+        };
+        if tables.iter().any(is_stale) { Err(stale_schema()) } else { Ok(()) }
+    }
+}

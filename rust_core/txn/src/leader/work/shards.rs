@@ -1,0 +1,270 @@
+//! Requests and replies that exist because a statement or a transaction spans several groups.
+
+use phantom_base::sync::Arc;
+use phantom_base::{GroupId, LogIndex, Timestamp};
+use phantom_mvcc::changes::{ChangePage, ChangeRead};
+use phantom_mvcc::{COVERED, Mode, Own};
+use phantom_replication::entry::{BoundTable, TxnId};
+use phantom_sql::bound::WhenTaken;
+use phantom_types::SequenceValues;
+
+use super::Grant;
+
+/// Whole keys from the first, included, to the second, excluded.
+pub type KeyRange = (Vec<u8>, Vec<u8>);
+
+/// A request to one of several groups.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ShardWork {
+    /// Makes a timestamp safe to read at, on any replica.
+    Fence(Box<Fence>),
+    /// Locks and compares the rows that a statement has computed at its gateway. The flag says
+    /// whether it waits for locks.
+    Apply(Arc<Apply>, bool),
+    /// Takes values of sequences, by OID and count, after returning unused ones.
+    Draw(Vec<(u32, u64)>, Vec<SequenceValues>),
+    /// Validates a transaction's part and logs it as prepared.
+    Prepare(Box<Prepare>),
+    /// Asks for the state of a transaction's part, or ends it.
+    Resolve(TxnId, Resolution),
+    /// Lists the requests that wait for locks.
+    Waits,
+    /// Fails a waiting request of a transaction with `40P01`.
+    BreakDeadlock(TxnId, u64),
+    /// Reads for a node that has no replica.
+    Read(Box<ShardRead>),
+    /// Reads a page of changes. The flag says whether it is compressed.
+    Changes(Box<ChangeRead>, bool),
+}
+
+/// See `ShardWork::Fence`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fence {
+    /// Commits at or below this are waited for, and later ones get greater timestamps.
+    pub at: Timestamp,
+    /// The tables that the statement may read, in key order.
+    pub reads: Vec<KeyRange>,
+    /// The tables in which it skips locked rows.
+    pub skips: Vec<KeyRange>,
+    /// Tables whose versions the leader checks, for a gateway that may have no replica.
+    pub tables: Vec<BoundTable>,
+}
+
+/// See `ShardWork::Read`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardRead {
+    /// The timestamp to read at.
+    pub at: Timestamp,
+    /// The statement's snapshot, at or below `at`.
+    pub snapshot: Timestamp,
+    /// The sorted timestamps of the transaction's own intents.
+    pub intents: Arc<[u64]>,
+    /// The keys to read.
+    pub range: KeyRange,
+    /// What to return.
+    pub kind: ReadKind,
+}
+
+/// What a `ShardRead` returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadKind {
+    /// The first or last rows.
+    Rows {
+        /// Whether the last row comes first.
+        is_backward: bool,
+        /// The page ends with the row that reaches this size.
+        bytes: u32,
+    },
+    /// An estimate of the stored bytes.
+    Size,
+    /// Keys that split the range into at most this many pieces of about equal size.
+    Split(u32),
+}
+
+/// Rows that a `ShardRead` returns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowPage {
+    /// In the order of the scan.
+    pub rows: Vec<PageRow>,
+    /// Whether the range may have rows beyond the last one.
+    pub has_more: bool,
+    /// The timestamps of intents that the statement's snapshot does not see.
+    pub hidden: Vec<u64>,
+}
+
+/// A row of a page.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PageRow {
+    /// Its whole key.
+    pub key: Vec<u8>,
+    /// Its bytes.
+    pub bytes: Vec<u8>,
+    /// Its commit timestamp.
+    pub version: Timestamp,
+}
+
+impl PageRow {
+    /// The memory that it takes.
+    pub fn size_bytes(&self) -> usize {
+        size_of::<Self>() + self.key.len() + self.bytes.len()
+    }
+}
+
+/// One group's share of a statement's writes and locks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Apply {
+    /// The tables that the statement was bound to, as far as this group has their schema keys.
+    pub tables: Vec<BoundTable>,
+    /// The rows to write, by whole key, with the modes of their locks.
+    pub writes: Vec<(Vec<u8>, Own, Mode)>,
+    /// The rows to lock only.
+    pub locks: Vec<RowLock>,
+    /// The table that the error of NOWAIT names.
+    pub nowait_table: String,
+    /// What happens once the rows are locked and unchanged.
+    pub then: Then,
+    /// Whether the commit must fail if the locks are lost before it.
+    pub needs_locks: bool,
+}
+
+/// A row that a statement locks without writing it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowLock {
+    /// Its whole key.
+    pub key: Vec<u8>,
+    /// The version that the statement saw; `None` accepts any row.
+    pub version: Option<Timestamp>,
+    /// The mode of the lock.
+    pub mode: Mode,
+    /// What happens if another transaction holds it.
+    pub taken: WhenTaken,
+}
+
+/// The last step of an `Apply`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Then {
+    /// The rows join the transaction's overlay.
+    #[default]
+    Keep,
+    /// The rows are logged as intents.
+    WriteIntents,
+    /// Nothing: the statement runs again under these locks.
+    Hold,
+    /// Like `Hold`, and the statement also locks its tables against all other writers.
+    HoldTables,
+}
+
+impl Then {
+    /// All of them, in the order of their numbers between nodes.
+    pub const ALL: [Self; 4] = [Self::Keep, Self::WriteIntents, Self::Hold, Self::HoldTables];
+}
+
+/// The result of an `Apply`. It travels as the count of its `Kept`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    /// The rows are locked, and are those that the statement saw.
+    Applied,
+    /// A row to lock with SKIP LOCKED was taken meanwhile.
+    Skipped,
+    /// A row has changed. The locks are kept.
+    Changed,
+    /// It would have had to wait, and has locked nothing.
+    Busy,
+}
+
+impl Verdict {
+    /// The verdict that a count stands for.
+    pub fn of(count: u64) -> Self {
+        let all = [Self::Applied, Self::Skipped, Self::Changed];
+        all.into_iter().find(|verdict| *verdict as u64 == count).unwrap_or(Self::Busy)
+    }
+}
+
+/// See `ShardWork::Prepare`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Prepare {
+    /// The tables that the writes in this group were bound to.
+    pub tables: Vec<BoundTable>,
+    /// All groups that prepare the transaction.
+    pub participants: Vec<GroupId>,
+    /// The registration that the leader must still have. A leader that answers "never" drops it,
+    /// so that a late Prepare is refused.
+    pub receipt: Grant,
+}
+
+/// The action to take on a prepared part. If there is no such part, all three only report the
+/// state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resolution {
+    /// Only report the state.
+    Status,
+    /// Commit the part at this timestamp.
+    Commit(Timestamp),
+    /// Discard the part.
+    Abort,
+}
+
+/// The state of a transaction in one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PartState {
+    /// Prepared, with this vote.
+    Prepared(Timestamp),
+    /// Committed at this timestamp.
+    Committed(Timestamp),
+    /// There is no record as of this time, and no Prepare can succeed any more.
+    Never(Timestamp),
+}
+
+/// The end of a `ShardWork`, where that is not a count.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ShardReply {
+    /// A replica that has applied this index may be read. With the rows that others have locked,
+    /// each with the lowest mode that would wait.
+    Fenced(LogIndex, Vec<(Vec<u8>, Mode)>),
+    /// Values of sequences.
+    Values(Vec<SequenceValues>),
+    /// The state of a part.
+    Part(PartState),
+    /// The waiting requests.
+    Waits(Vec<LockWait>),
+    /// Rows of a range.
+    Page(Box<RowPage>),
+    /// The bytes of a range.
+    Size(u64),
+    /// Whole keys that split a range.
+    Split(Vec<Vec<u8>>),
+    /// A page of changes.
+    Changes(Box<ChangePage>),
+}
+
+/// A request that waits for locks of other sessions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockWait {
+    /// The group in which it waits.
+    pub group: GroupId,
+    /// Its number at the leader.
+    pub request: u64,
+    /// Its transaction; younger ones have greater ids.
+    pub txn: TxnId,
+    /// The pid of its session.
+    pub pid: u32,
+    /// Whether it waits to change or lock a whole table.
+    pub wants_table: bool,
+    /// The pids of the sessions that it waits for.
+    pub blockers: Vec<u32>,
+}
+
+impl Apply {
+    /// The keys that it locks and compares, with their modes: writes first.
+    pub fn compared(&self) -> impl Iterator<Item = (&Vec<u8>, Mode)> {
+        let writes = self.writes.iter().filter(|(_, own, _)| own.seen != COVERED);
+        let writes = writes.map(|(key, _, mode)| (key, *mode));
+        writes.chain(self.locks.iter().map(|lock| (&lock.key, lock.mode)))
+    }
+
+    /// The bytes of its rows and keys.
+    pub fn size_bytes(&self) -> usize {
+        let writes = self.writes.iter().map(|(key, own, _)| own.size_bytes(key));
+        writes.chain(self.locks.iter().map(|lock| lock.key.len() + size_of::<RowLock>())).sum()
+    }
+}

@@ -1,0 +1,33 @@
+//! Transactions over replicated groups: routing to leaders, locks, commits and reads across shards.
+//!
+//! The parts are state machines that return effects, which `phantom_node` performs. They run bound
+//! queries, and know neither SQL text nor clients. Each line imports only lines above it:
+//!
+//! ```text
+//! cbor, answers, columns  encodings of messages and rows
+//! cache                   a bounded cache, for plans and routes
+//! catalog                 the applied table descriptors
+//! commit_records          the stored parts and outcomes of commits across groups
+//! indexes                 the search and vector indexes of this node's replicas
+//! leader                  executes requests in a group that this node leads
+//! intent_records          the status of large transactions' intents
+//! gateway                 routes this node's requests to leaders
+//! commit, span            commits and statements across several groups
+//! adapters                the interface of leaders and the gateway to replication
+//! ```
+
+pub mod adapters;
+pub mod answers;
+pub mod cache;
+pub mod catalog;
+pub mod cbor;
+mod columns;
+pub mod commit;
+pub mod commit_records;
+pub mod gateway;
+pub mod indexes;
+pub mod intent_records;
+pub mod leader;
+#[cfg(test)]
+mod scripts;
+pub mod span;

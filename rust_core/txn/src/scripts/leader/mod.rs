@@ -1,0 +1,387 @@
+//! Script commands for the leader of group 2 on node 1, over an in-memory engine. Flows belong to
+//! node 1 unless a peer is named.
+//!
+//! ```text
+//! led TERM  lost                          leadership
+//! run FLOW [peer=N] [catalog=N] SQL..     work
+//! run FLOW in=TXN [level=0|1|2] SQL..     a statement of a transaction, or its COMMIT; with rows=0 its
+//!                                         leader should have what it has written
+//! run FLOW in=TXN ALTER VERSION           a schema change: the table gets a descriptor of this version
+//! run FLOW .. of=VERSION SQL..            a statement that was bound to that
+//! run FLOW in=TXN KEY NAME                the transaction takes an idempotency key
+//! run FLOW in=TXN [beside=TXN] LOCK KEY [shared] [try]      an advisory lock; the session has another transaction
+//! run FLOW in=TXN LEAVE [KEY [shared]]                      it is let go, or shared from now on
+//! run FLOW .. held=TXN ..                 work of a session whose advisory locks that transaction has
+//! run .. patience=MS ..                   work that waits for locks no longer
+//! run .. only=TERM ..                     a write for the leader of that term
+//! run FLOW in=TXN ASK TERM                whether what the leader of that term was given has committed
+//! run .. stale=MS ..                      a read of what a replica has, if that is no older
+//! end TXN                                 its end without a commit
+//! open R|ready [at=STAMP] [term=TERM]     a barrier of request R opens
+//! refuse R not-leader|full|leaving        replication does not take what R asked
+//! work R                                  a worker does the task of R and tells
+//! take R  tell R                          the same in two
+//! turns R                                 the same, and prints how many turns on a worker that takes
+//! drive R                                 worker after worker, as long as R has a task
+//! commit R  superseded R  unknown R       the end of R's entry; a committed one is applied
+//! credit FLOW BYTES [peer=N]  cancel FLOW [peer=N]  gone N
+//! clock stuck|runs  stamps                whether there are stamps; they may be asked for again
+//! pass MS                                 time passes
+//! catalog R [error]                       the barrier for R's catalog has ended
+//! schema VERSION                          the table's schema key says so
+//! descriptor VERSION                      the newest applied descriptor; 0 is none
+//! keyless                                 the table loses its primary key; statements need of=99
+//! intents BYTES                           what a transaction writes beyond goes into its group at once
+//! room BYTES                              all that statements may hold
+//! hold                                    prints what is held, and how many requests there are
+//! ```
+
+mod words;
+
+use std::collections::VecDeque;
+use std::path::Path;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp, sqlstate};
+use phantom_lsm::{Engine, EngineOptions};
+use phantom_mvcc::Overlay;
+use phantom_mvcc::intents::RECORDS;
+use phantom_raft::Outcome;
+use phantom_replication::entry::{BatchBody, Decoded, NewEntry, decode_entry};
+use phantom_replication::{Applied, Observer as _};
+use phantom_runtime::real::RealClock;
+use phantom_sql::catalog::Table;
+use phantom_types::{Account, QueryMemory};
+use phantom_vfs::SimFs;
+
+use super::{KEYLESS, Scene, named, number, table, table_of};
+use crate::catalog::Catalog;
+use crate::intent_records::RecordWatcher;
+use crate::leader::work::{Grant, Held, Kept, Origin, Reply};
+use crate::leader::{
+    ABORTS, Context, Effect, GroupLeader, Input, READY, Replica, Shared, Task, Turn, Worked,
+};
+use words::{fragment, refusal, shown};
+
+const GROUP: GroupId = GroupId::ROWS;
+const OWN: NodeId = NodeId(1);
+
+struct FakeReplica {
+    last: u64,
+    is_stuck: bool,
+    now: Nanos,
+}
+
+impl Replica for FakeReplica {
+    fn clock_ms(&mut self) -> u64 {
+        self.now() / 1_000_000
+    }
+
+    fn tick(&mut self) -> Option<Timestamp> {
+        if self.is_stuck {
+            return None;
+        }
+        self.last += 1;
+        Some(Timestamp(self.last))
+    }
+
+    fn observe(&mut self, stamp: Timestamp) -> bool {
+        self.last = self.last.max(stamp.0);
+        true
+    }
+
+    fn applied(&self, _: GroupId) -> LogIndex {
+        LogIndex(0)
+    }
+
+    fn has_shards(&self) -> bool {
+        false
+    }
+
+    fn leader(&self, _: GroupId) -> NodeId {
+        NodeId(2)
+    }
+
+    fn now(&self) -> Nanos {
+        self.now
+    }
+}
+
+pub struct LeaderScene {
+    leader: GroupLeader,
+    shared: Shared,
+    engine: Arc<Engine>,
+    catalog: Catalog,
+    replica: FakeReplica,
+    effects: VecDeque<Effect>,
+    tasks: Map<u64, Task>,
+    worked: Map<u64, Worked>,
+    entries: Map<u64, NewEntry>,
+    index: u64,
+    term: u64,
+    catalog_version: u64,
+    /// The gateways' state of their transactions.
+    transactions: Map<u64, Open>,
+}
+
+/// A transaction as its gateway has it.
+#[derive(Clone, Default)]
+struct Open {
+    read_ts: Option<Timestamp>,
+    overlay: Arc<Overlay>,
+    grant: Option<Grant>,
+    intents: Vec<u64>,
+    /// The flow of its last statement.
+    flow: u64,
+}
+
+impl Scene for LeaderScene {
+    fn new() -> Self {
+        let options = EngineOptions::new([0; 16], Arc::new(RealClock::new()));
+        let engine = Engine::open(Arc::new(SimFs::new(1)), Path::new("/db"), options);
+        let engine = Arc::new(engine.expect("a fresh disk"));
+        let catalog = Catalog::default();
+        catalog.show(1, table().oid, Some(table()));
+        catalog.show_schema(table().oid, 1);
+        let shared = Self::shared(&engine, &catalog, 1 << 20);
+        Self {
+            leader: GroupLeader::new(GROUP),
+            shared,
+            engine,
+            catalog,
+            replica: FakeReplica { last: 10, is_stuck: false, now: 0 },
+            effects: VecDeque::new(),
+            tasks: Map::new(),
+            worked: Map::new(),
+            entries: Map::new(),
+            index: 0,
+            term: 0,
+            catalog_version: 1,
+            transactions: Map::new(),
+        }
+    }
+
+    fn run(&mut self, words: &[&str], seen: &mut Vec<String>) {
+        match words[0] {
+            "clock" => self.replica.is_stuck = words[1] == "stuck",
+            "free_space" => {
+                let bytes = number(words, 1) as usize;
+                self.shared = Self::shared(&self.engine, &self.catalog, bytes);
+            }
+            "schema" => {
+                let version = number(words, 1) as u32;
+                self.catalog.show_schema(table().oid, version);
+            }
+            "keyless" => {
+                self.catalog_version += 1;
+                self.catalog.show(self.catalog_version, table().oid, Some(table_of(KEYLESS)));
+                self.catalog.show_schema(table().oid, KEYLESS);
+            }
+            "descriptor" => {
+                let version = number(words, 1) as u32;
+                let table = (version > 0).then(|| Table { version, ..table() });
+                self.catalog_version += 1;
+                self.catalog.show(self.catalog_version, super::table().oid, table);
+            }
+            "intents" => self.shared.intents_from_bytes = number(words, 1) as usize,
+            "drive" => self.drive(number(words, 1), seen),
+            "take" => {
+                let task = self.tasks.remove(&number(words, 1)).expect("it was given");
+                self.worked.insert(number(words, 1), ended(task).0);
+            }
+            "turns" => {
+                let request = number(words, 1);
+                let (worked, turns) = ended(self.tasks.remove(&request).expect("it was given"));
+                seen.push(format!("{turns} turns on a worker"));
+                self.step(Input::Worked(request, worked), seen);
+            }
+            "hold" => {
+                let account = self.shared.memory.account.as_ref().expect("the scene has one");
+                let (held, len) = (account.held(), self.leader.count());
+                seen.push(format!("{len} requests hold {held} bytes"));
+            }
+            _ => {
+                let input = self.input(words);
+                self.step(input, seen);
+            }
+        }
+    }
+}
+
+impl LeaderScene {
+    fn shared(engine: &Arc<Engine>, catalog: &Catalog, bytes: usize) -> Shared {
+        let memory = QueryMemory::new(bytes, Account::new(bytes));
+        Shared::new(OWN, Arc::clone(engine), catalog.clone(), Arc::default(), memory)
+    }
+
+    fn input(&mut self, words: &[&str]) -> Input {
+        let request = || match words[1] {
+            "ready" => READY,
+            "aborts" => ABORTS,
+            _ => number(words, 1),
+        };
+        let origin = || {
+            let gateway = named(words, "peer").map_or(OWN, |peer| NodeId(peer as u32));
+            Origin { gateway, flow: number(words, 1) }
+        };
+        match words[0] {
+            "led" => {
+                self.term = number(words, 1);
+                Input::Led(Term(self.term))
+            }
+            "lost" => Input::Lost,
+            "run" => {
+                let origin = origin();
+                let (txn, held) = (named(words, "in"), self.held(words));
+                let open = txn.map(|txn| {
+                    let open = self.transactions.entry(txn).or_default();
+                    open.flow = origin.flow;
+                    open.clone()
+                });
+                Input::Run(origin, fragment(origin, words, open, held))
+            }
+            "open" => {
+                let at = named(words, "at").unwrap_or(self.replica.last + 1);
+                self.replica.last = self.replica.last.max(at);
+                let term = named(words, "term").unwrap_or(self.term);
+                Input::Open(request(), Timestamp(at), Term(term))
+            }
+            "refuse" => Input::Refused(request(), refusal(words[2])),
+            "work" => {
+                let task = self.tasks.remove(&request()).expect("it was given");
+                Input::Worked(request(), ended(task).0)
+            }
+            "tell" => {
+                Input::Worked(request(), self.worked.remove(&request()).expect("it was taken"))
+            }
+            "commit" => {
+                self.apply(request());
+                Input::Ended(request(), Outcome::Committed)
+            }
+            "superseded" => Input::Ended(request(), Outcome::Superseded),
+            "unknown" => Input::Ended(request(), Outcome::Unknown),
+            "credit" => Input::Credit(origin(), number(words, 2)),
+            "cancel" => Input::Cancel(origin()),
+            "gone" => Input::GatewayGone(NodeId(number(words, 1) as u32)),
+            "stamps" => Input::Stamps,
+            "pass" => {
+                self.replica.now += number(words, 1) * 1_000_000;
+                Input::Time(self.replica.now)
+            }
+            "end" => Input::End([number(words, 1) as u8; 16]),
+            "catalog" => {
+                let failed = Error::new(sqlstate::CANNOT_CONNECT_NOW, "group 1 has no leader");
+                let result = if words.len() > 2 { Err(failed) } else { Ok(()) };
+                Input::CatalogIsNew(request(), result)
+            }
+            other => panic!("unknown command {other}"),
+        }
+    }
+
+    /// Applies the entry that a request has proposed.
+    fn apply(&mut self, request: u64) {
+        let entry = self.entries.remove(&request).expect("it was proposed");
+        self.index += 1;
+        let needs = self.engine.log().durable();
+        let (batch, at) = (batch_of(&entry), [(GROUP.0, self.index)]);
+        self.engine.apply(&[batch.ops], &at, needs).expect("free_space");
+        let (index, term) = (LogIndex(self.index), Term(self.term));
+        let seen_from = phantom_mvcc::intents::seen_from(batch.ops);
+        let applied = Applied { gid: GROUP, index, term, batch, seen_from };
+        let horizon = Arc::clone(&self.shared.horizon);
+        RecordWatcher(horizon, Arc::clone(&self.shared.commits)).applied(&applied);
+    }
+
+    /// Where the advisory locks are that work counts on.
+    fn held(&self, words: &[&str]) -> Option<Held> {
+        let txn = named(words, "held")?;
+        let grant = self.transactions.get(&txn)?.grant?;
+        Some(Held { txn: [txn as u8; 16], grant })
+    }
+
+    fn drive(&mut self, request: u64, seen: &mut Vec<String>) {
+        let mut told = Vec::new();
+        while let Some(task) = self.tasks.remove(&request) {
+            self.step(Input::Worked(request, ended(task).0), &mut told);
+        }
+        let rows = told.iter().filter(|line| line.contains("rows")).count();
+        let last = told.last().map_or("nothing", String::as_str);
+        seen.push(format!("{} lines, {rows} of rows; the last: {last}", told.len()));
+    }
+
+    fn step(&mut self, input: Input, seen: &mut Vec<String>) {
+        let mut context = Context {
+            shared: &mut self.shared,
+            replica: &mut self.replica,
+            effects: &mut self.effects,
+        };
+        self.leader.step(input, &mut context);
+        for effect in std::mem::take(&mut self.effects) {
+            seen.push(self.carry(effect));
+        }
+    }
+
+    /// A gateway takes what a statement has left to its transaction.
+    fn keep(&mut self, flow: u64, kept: &Kept) {
+        let of_flow = |open: &&mut Open| open.flow == flow;
+        let open = self.transactions.values_mut().find(of_flow).expect("it is one's statement");
+        open.read_ts = Some(kept.read_ts).filter(|at| *at > Timestamp::MIN);
+        open.grant = open.grant.or(kept.grant);
+        open.intents.extend(kept.intents.iter().map(|at| at.0));
+        for (key, own) in &kept.writes {
+            Arc::make_mut(&mut open.overlay).write(key.clone(), own.row.clone(), own.seen);
+        }
+    }
+
+    fn carry(&mut self, effect: Effect) -> String {
+        match effect {
+            Effect::Barrier(_, READY) => "barrier ready".to_owned(),
+            Effect::Barrier(_, request) => format!("barrier {request}"),
+            Effect::Replica(_, request, staleness) => {
+                let max_ms = staleness.max_ns.unwrap_or_default() / 1_000_000;
+                format!("replica {request}, no older than {max_ms} ms")
+            }
+            Effect::Propose(_, request, entry) => {
+                let ops = phantom_lsm::Ops::new(batch_of(&entry).ops).map(|op| op.expect("whole"));
+                let (records, rows): (Vec<_>, Vec<_>) = ops.partition(|op| op.keyspace == RECORDS);
+                let (records, rows) = (records.len(), rows.len());
+                self.entries.insert(request, entry);
+                let request = if request == ABORTS { "aborts".into() } else { request.to_string() };
+                match records {
+                    0 => format!("propose {request}: {rows} rows"),
+                    _ => format!("propose {request}: {rows} rows, {records} records of intents"),
+                }
+            }
+            Effect::Work(_, request, task) => {
+                let shown = format!("work {request}: {task:?}");
+                self.tasks.insert(request, task);
+                shown
+            }
+            Effect::Catalog(_, request) => format!("catalog {request}"),
+            Effect::Reply(Origin { gateway, flow }, reply) => {
+                if let Reply::Kept(kept) = &reply {
+                    self.keep(flow, kept);
+                }
+                format!("{gateway} flow {flow}: {}", shown(&reply))
+            }
+        }
+    }
+}
+
+fn batch_of(entry: &NewEntry) -> BatchBody<'_> {
+    match decode_entry(&entry.bytes) {
+        Ok(Decoded::Batch(batch)) => batch,
+        other => panic!("{other:?} is no batch"),
+    }
+}
+
+/// Runs a task to its end; returns its result and its number of turns.
+fn ended(mut task: Task) -> (Worked, usize) {
+    for turns in 1.. {
+        match task.turn() {
+            Turn::Again(rest) => task = rest,
+            Turn::Done(worked) => return (worked, turns),
+        }
+    }
+    unreachable!("it ends")
+}

@@ -1,0 +1,173 @@
+//! Parses the words of leader scripts, and formats replies as text.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Term, Timestamp};
+use phantom_mvcc::Mode;
+use phantom_mvcc::key::RelationId;
+use phantom_replication::entry::BoundTable;
+use phantom_sql::catalog::Table;
+
+use super::{GROUP, OWN, Open};
+use crate::catalog::{number_key, schema_value};
+use crate::gateway::wire;
+use crate::leader::work::{
+    Advisory, AdvisoryAsk, Call, Expected, Finish, Fragment, Held, Kept, Level, Origin, Query,
+    Reply, RowPut, Rows, Staleness, ToLeader, Work,
+};
+use crate::leader::{NoSpace, Refusal};
+use crate::scripts::{bound, eval, named, table};
+
+/// The options that may precede a request's text.
+const OPTIONS: [&str; 11] = [
+    "peer=",
+    "catalog=",
+    "in=",
+    "level=",
+    "rows=",
+    "patience=",
+    "of=",
+    "held=",
+    "beside=",
+    "stale=",
+    "only=",
+];
+
+/// Builds a gateway's request: by value for this node, encoded and decoded for a peer.
+pub fn fragment(
+    origin: Origin,
+    words: &[&str],
+    open: Option<Open>,
+    held: Option<Held>,
+) -> Fragment {
+    let is_option = |word: &&&str| OPTIONS.iter().any(|name| word.starts_with(name));
+    let text: Vec<&str> = words[2..].iter().skip_while(is_option).copied().collect();
+    let commits = text == ["COMMIT"];
+    let version = named(words, "of").map_or(1, |version| version as u32);
+    let work = if commits {
+        Work::Commit(vec![BoundTable { oid: table().oid, version }])
+    } else if let ["ALTER", version] = text.as_slice() {
+        Work::WriteRows(altered(version.parse().expect("a version")))
+    } else if let ["ASK", term] = text.as_slice() {
+        Work::Ask(Term(term.parse().expect("a term")))
+    } else if let ["KEY", key] = text.as_slice() {
+        let relation = RelationId::OUTCOMES;
+        Work::WriteRows(vec![RowPut {
+            relation: u64::from(relation.set) << 32 | u64::from(relation.number),
+            key: key.as_bytes().to_vec(),
+            value: Some(Vec::new()),
+            expected: Expected::Unused,
+        }])
+    } else if let ["LOCK" | "LEAVE", ..] = text.as_slice() {
+        let beside = named(words, "beside").map(|txn| [txn as u8; 16]);
+        Work::Advisory(Advisory { beside, ask: advisory(&text) })
+    } else {
+        let planned = bound(&text.join(" "), version);
+        let is_point = planned.point.is_some();
+        let call = Call::Local { planned, parameters: Arc::from([]) };
+        Work::Query(Box::new(Query { is_point, call, eval: eval(), defers: false }))
+    };
+    let catalog = named(words, "catalog").unwrap_or(1);
+    let mut fragment =
+        Fragment { flow: origin.flow, ..Fragment::autocommit(GROUP, [7; 16], catalog, work) };
+    fragment.held = held;
+    fragment.in_term = Term(named(words, "only").unwrap_or_default());
+    fragment.staleness = named(words, "stale")
+        .map(|ms| Box::new(Staleness { max_ns: Some(ms * 1_000_000), seen: Timestamp::MIN }));
+    fragment.lock_timeout_ms = named(words, "patience").unwrap_or_default() as u32;
+    if let Some(Open { read_ts, overlay, grant, intents, .. }) = open {
+        (fragment.grant, fragment.intents) = (grant, intents.into());
+        fragment.txn = [named(words, "in").expect("it is of one") as u8; 16];
+        fragment.level = match named(words, "level") {
+            Some(1) => Level::RepeatableRead,
+            Some(2) => Level::Serializable,
+            _ => Level::ReadCommitted,
+        };
+        let has_snapshot = fragment.level > Level::ReadCommitted;
+        (fragment.read_ts, fragment.overlay) = (read_ts.filter(|_| has_snapshot), overlay);
+        fragment.finish = if commits { Finish::Commit } else { Finish::Keep };
+    }
+    if origin.gateway == OWN {
+        return fragment;
+    }
+    let along = wire::Along { tree: true, rows: named(words, "rows") != Some(0) };
+    let bytes = wire::encode_work(&fragment, origin.flow, along);
+    let ToLeader::Run(fragment) = wire::decode_to_leader(&bytes).expect("work") else {
+        panic!("work is read as work");
+    };
+    fragment
+}
+
+/// What is asked about an advisory lock.
+fn advisory(text: &[&str]) -> AdvisoryAsk {
+    let has = |word| text.contains(&word);
+    let mode = if has("shared") { Mode::Share } else { Mode::Update };
+    let key = text.get(1).map(|key| RelationId::ADVISORY.key(key.as_bytes()));
+    match (text.first(), key) {
+        (Some(&"LOCK"), Some(key)) => AdvisoryAsk::Take { key, mode, waits: !has("try") },
+        (_, key) => {
+            let left = key.map(|key| (key, has("shared").then_some(mode)));
+            AdvisoryAsk::Leave(left.into_iter().collect())
+        }
+    }
+}
+
+/// The rows of a schema change that follows the version before.
+fn altered(version: u32) -> Vec<RowPut> {
+    let of = |version| Table { version, ..table() };
+    let put = |relation: RelationId, value, expected| RowPut {
+        relation: u64::from(relation.set) << 32 | u64::from(relation.number),
+        key: number_key(table().oid),
+        value: Some(value),
+        expected,
+    };
+    // Of the first version only the catalog knows, which is shown and not applied here.
+    let before = Expected::Row((version > 2).then(|| schema_value(table().oid, version - 1)));
+    vec![
+        put(RelationId::schema(table().colocation), schema_value(table().oid, version), before),
+        put(RelationId::TABLES, of(version).encode(), Expected::Anything),
+    ]
+}
+
+pub fn refusal(word: &str) -> Refusal {
+    match word {
+        "not-leader" => Refusal::NotLeader,
+        "full" | "leaving" => {
+            let is_leaving = word == "leaving";
+            Refusal::NoSpace(NoSpace { is_leaving, own: None, full: vec!["n2".to_owned()] })
+        }
+        other => panic!("unknown refusal {other}"),
+    }
+}
+
+pub fn shown(reply: &Reply) -> String {
+    match reply {
+        Reply::Rows(Rows::Local(batch)) => {
+            let rows: Vec<_> = batch.selection().iter().map(|at| batch.row(at)).collect();
+            if rows.len() > 3 { format!("{} rows", rows.len()) } else { format!("rows {rows:?}") }
+        }
+        Reply::Rows(Rows::Remote { count, .. }) => format!("{count} rows, encoded"),
+        Reply::Sequences(news) => {
+            let drawn = news.drawn.iter().map(|(sequence, value)| format!("{sequence} at {value}"));
+            format!("drawn {}", drawn.collect::<Vec<_>>().join(", "))
+        }
+        Reply::Finished { count, commit: Timestamp::MIN } => format!("finished {count}"),
+        Reply::Finished { count, commit } => format!("finished {count} at {}", commit.0),
+        Reply::Failed(error) => format!("failed {} {}", error.sqlstate, error.message),
+        Reply::NotLeader(leader) => format!("not the leader, but {leader}"),
+        Reply::Registered(_) => "registered".to_owned(),
+        Reply::Shard(reply) => format!("{reply:?}"),
+        Reply::NeedPlan => "the plan is needed".to_owned(),
+        Reply::SystemRows(rows) => format!("{} spans", rows.len()),
+        Reply::Kept(kept) => {
+            let seen: Vec<u64> = kept.writes.iter().map(|(_, own)| own.seen.0).collect();
+            let Kept { count, read_ts, .. } = kept.as_ref();
+            let locks = if kept.grant.is_some() { ", rows locked" } else { "" };
+            let intents: Vec<u64> = kept.intents.iter().map(|at| at.0).collect();
+            let intents = match intents.as_slice() {
+                [] => String::new(),
+                some => format!(", intents at {some:?}"),
+            };
+            format!("kept {count}, read at {}, written over {seen:?}{locks}{intents}", read_ts.0)
+        }
+    }
+}

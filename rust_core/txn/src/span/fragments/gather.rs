@@ -1,0 +1,519 @@
+//! The tasks of one run of a statement: starts them, meters their rows, and replaces lost ones.
+//!
+//! A task whose node is lost before it has delivered a row starts again on another replica. After
+//! that its rows cannot be told from the others, so the fragment fails, and the statement runs
+//! again unless its client has received rows. Dropping a `Gather` stops all of its tasks.
+
+use phantom_base::sync::{Arc, AtomicBool, Ordering};
+use phantom_base::{Error, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
+use phantom_replication::features::FRAGMENTS;
+use phantom_replication::frame::Section;
+use phantom_runtime::Mailbox;
+use phantom_sql::bound::AnalysisMode;
+use phantom_sql::catalog::Table;
+use phantom_sql::execute::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
+use phantom_types::{Datum, EvalContext, Meter};
+
+use super::inbox::{Inbox, Parcel};
+use super::placing::{SILENCE_NS, assign, deal, key_ranges};
+use super::plan::{FragmentPlan, Plan, relations_read};
+use super::storage::{KeyRange, TaskStorage};
+use super::wire::{Order, Reply, Request};
+use super::{Outgoing, Pushdown, TaskEvent, is_about_node, report};
+use crate::gateway::wire::encode_values;
+use crate::gateway::{Owner, TaskId, Written};
+use crate::leader::work::Rows;
+use crate::leader::{CREDIT_BYTES, Progress, Running, Stepped};
+use crate::span::storage::ShardedStorage;
+use crate::span::{Flows, Query};
+
+/// A statement with more bytes of parameters keeps its tasks on the gateway.
+const PARAMETER_BYTES_MAX: usize = 1 << 20;
+
+/// One fragment's work on one peer, or on one worker of this node.
+struct Task {
+    fragment: usize,
+    node: NodeId,
+    /// The shards of the driving table that it reads.
+    sets: Vec<u32>,
+    has_rows: bool,
+    /// Of a local task: the bytes that it may still deliver, and its state while that is none.
+    credit: i64,
+    parked: Option<Box<Running>>,
+    shards: Option<Arc<ShardedStorage>>,
+}
+
+/// See the module.
+pub struct Gather {
+    job: u64,
+    here: NodeId,
+    plan: Arc<Plan>,
+    /// The input of the gateway's query, from which those of the tasks are derived.
+    input: FragmentInput,
+    shards: Arc<ShardedStorage>,
+    inbox: Arc<Inbox>,
+    read_ts: Timestamp,
+    /// For a peer's fragment: the number of its shards on all nodes.
+    served_shards: Option<usize>,
+    /// Whether tasks may leave this node, and the nodes that they must avoid.
+    may_leave: bool,
+    lost: Set<NodeId>,
+    has_lost_rows: bool,
+    tasks: Map<u64, Task>,
+    began: Nanos,
+    is_stopped: Arc<AtomicBool>,
+    outbox: Mailbox<Outgoing>,
+}
+
+impl Drop for Gather {
+    fn drop(&mut self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        for (number, task) in self.tasks.iter().filter(|(_, task)| task.node != self.here) {
+            self.send(task.node, *number, &Request::Cancel);
+        }
+    }
+}
+
+/// Why no task of a statement can run on another node, if that is so.
+fn reason_to_stay(query: &Query, flows: &Flows<'_, '_>) -> Option<&'static str> {
+    let mut written = query.caller.transaction.iter().flat_map(|it| it.groups.values());
+    let parameter_bytes: usize = query.parameters.iter().map(Datum::heap_bytes).sum();
+    if flows.context.replication.named_by_all() & FRAGMENTS == 0 {
+        Some("a node of the cluster runs an older release")
+    } else if written.any(Written::has_rows) {
+        Some("the transaction has uncommitted writes")
+    } else if !query.changed_tables.is_empty() {
+        Some("a table was altered after the transaction's snapshot")
+    } else {
+        (parameter_bytes > PARAMETER_BYTES_MAX).then_some("the parameters are too large to send")
+    }
+}
+
+impl Gather {
+    /// Starts the tasks of a query over an open snapshot. Returns the storage for the gateway's query.
+    pub fn start(
+        (query, pushdown): (&Query, &Pushdown),
+        input: &FragmentInput,
+        (shards, read_ts): (&Arc<ShardedStorage>, Timestamp),
+        flows: &mut Flows<'_, '_>,
+    ) -> (Self, Arc<TaskStorage>) {
+        let Pushdown { plan, served, lost } = pushdown;
+        let staying = reason_to_stay(query, flows);
+        let is_explained = input.query.analysis.is_some()
+            || plan.fragments.iter().any(|fragment| fragment.query.analysis.is_some());
+        let report = if is_explained {
+            report::describe(plan, &query.planned, staying)
+        } else {
+            PlanReport::default()
+        };
+        let mut gather = Self {
+            job: flows.id,
+            here: flows.context.replication.node(),
+            plan: Arc::clone(plan),
+            input: input.clone(),
+            shards: Arc::clone(shards),
+            inbox: Arc::new(Inbox::new(plan.fragments.len(), report)),
+            read_ts,
+            served_shards: served.map(|served| served.shard_count),
+            may_leave: served.is_none() && staying.is_none(),
+            lost: lost.clone(),
+            has_lost_rows: false,
+            tasks: Map::new(),
+            began: flows.context.now,
+            is_stopped: Arc::default(),
+            outbox: flows.queues.fragments.outbox.clone(),
+        };
+        for (at, fragment) in plan.fragments.iter().enumerate() {
+            let driver = gather.table(fragment.driver);
+            if driver.is_distributed() {
+                let most = if fragment.split.is_empty() { 1 } else { usize::MAX };
+                gather.place(at, &driver.read_sets().take(most).collect::<Vec<_>>(), flows);
+            } else {
+                gather.start_ranges(at, flows);
+            }
+            gather.complete_if_done(at);
+        }
+        let storage = gather.storage(None, Vec::new(), KeyRange::default());
+        (gather, storage)
+    }
+
+    /// Whether the gateway's query waits for rows.
+    pub fn is_starved(&self) -> bool {
+        self.inbox.is_starved()
+    }
+
+    /// If a fragment has failed only because a node was lost: has the next run avoid that node.
+    pub fn prepare_retry(&self, pushdown: &mut Pushdown) -> bool {
+        pushdown.lost.extend(&self.lost);
+        self.has_lost_rows
+    }
+
+    /// Lets tasks go on whose rows the gateway's query has taken.
+    pub fn return_credit(&mut self, flows: &mut Flows<'_, '_>) {
+        let mut credits: Map<u64, usize> = Map::new();
+        for (number, bytes) in self.inbox.take_credit() {
+            *credits.entry(number).or_default() += bytes;
+        }
+        for (number, bytes) in credits {
+            let Some(task) = self.tasks.get_mut(&number) else { continue };
+            let node = task.node;
+            if node == self.here {
+                task.credit = task.credit.saturating_add_unsigned(bytes as u64);
+                self.resume(number, flows);
+            } else {
+                self.send(node, number, &Request::Credit(bytes));
+            }
+        }
+    }
+
+    /// The statement has finished. A peer's gateway gets the measurements for EXPLAIN ANALYZE.
+    pub fn finish(&self, owner: Owner) {
+        let report = self.inbox.report.lock();
+        if let (Owner::Peer(peer, id), Some(fragment)) = (owner, report.fragments.first()) {
+            let measured = fragment.placement.nodes.iter().filter_map(|node| node.actual);
+            let workers = measured.map(|actual| actual.workers).sum();
+            let summary = Reply::Summary { workers, task_plan: fragment.task_plan.clone() };
+            self.outbox.post((peer, Section::Replies, summary.encode(id)));
+        }
+    }
+
+    /// Handles an event of its tasks.
+    pub fn on_event(&mut self, event: TaskEvent, flows: &mut Flows<'_, '_>) {
+        match event {
+            TaskEvent::Stepped(number, stepped) => self.on_stepped(number, stepped, flows),
+            TaskEvent::Replied(number, reply) => self.on_reply(number, reply, flows),
+            TaskEvent::PeerGone(peer) => {
+                self.lose_node(peer, "The connection to it was lost.", flows);
+            }
+            TaskEvent::Check => {
+                let nodes = self.tasks.values().map(|task| task.node);
+                let is_silent = |node: &NodeId| {
+                    *node != self.here && !flows.context.replication.hears(*node, SILENCE_NS)
+                };
+                for node in nodes.filter(is_silent).collect::<Set<_>>() {
+                    self.lose_node(node, "It has stopped responding.", flows);
+                }
+            }
+        }
+    }
+
+    fn fragment(&self, at: usize) -> &FragmentPlan {
+        self.plan.fragments.get(at).expect("a task belongs to a fragment")
+    }
+
+    fn table(&self, relation: u16) -> Arc<Table> {
+        Arc::clone(self.input.tables.get(usize::from(relation)).expect("checked with the plan"))
+    }
+
+    fn is_plan_only(&self) -> bool {
+        self.input.query.analysis.as_ref().is_some_and(|it| it.mode == AnalysisMode::PlanOnly)
+    }
+
+    fn storage(
+        &self,
+        fragment: Option<usize>,
+        ranged: Vec<Arc<Table>>,
+        range: KeyRange,
+    ) -> Arc<TaskStorage> {
+        let shards = if fragment.is_some() { self.shards.fork() } else { Arc::clone(&self.shards) };
+        let inbox = Arc::clone(&self.inbox);
+        Arc::new(TaskStorage { shards, inbox, fragment, ranged, range })
+    }
+
+    fn send(&self, node: NodeId, number: u64, request: &Request) {
+        let message = request.encode(TaskId { job: self.job, number });
+        self.outbox.post((node, Section::Requests, message));
+    }
+
+    fn note(&self, fragment: usize, node: NodeId, change: impl FnOnce(&mut NodeReport)) {
+        report::note(&mut self.inbox.report.lock(), (fragment, node), change);
+    }
+
+    /// Changes a node's measurements, and notes that it has worked until now.
+    fn measure(&self, task: &Task, now: Nanos, change: impl FnOnce(&mut NodeMeasurements)) {
+        let end_ns = now.saturating_sub(self.began);
+        self.note(task.fragment, task.node, |node| {
+            let first = NodeMeasurements { start_ns: end_ns, ..NodeMeasurements::default() };
+            let actual = node.actual.get_or_insert(first);
+            actual.end_ns = end_ns;
+            change(actual);
+        });
+    }
+
+    /// Starts a fragment over these shards of its driving table.
+    fn place(&mut self, at: usize, sets: &[u32], flows: &mut Flows<'_, '_>) {
+        let FragmentPlan { tasks_max, workers_max, .. } = *self.fragment(at);
+        let shares = if self.may_leave {
+            assign(sets, tasks_max, &self.lost, flows.context.replication)
+        } else {
+            Map::from([(self.here, sets.to_vec())])
+        };
+        let workers_max = (tasks_max / shares.len()).clamp(1, workers_max);
+        for (node, sets) in shares {
+            self.note(at, node, |node| node.task_count += sets.len());
+            if self.is_plan_only() {
+                continue;
+            }
+            if node == self.here {
+                for sets in deal(&sets, workers_max.min(self.local_tasks_max(flows))) {
+                    self.start_shards(at, sets, flows);
+                }
+            } else {
+                let order = self.order(at, &sets, workers_max, flows);
+                let number = self.add_task(at, node, sets, flows);
+                flows.queues.fragments.watched.insert(self.job);
+                self.send(node, number, &Request::Run(Box::new(order)));
+            }
+        }
+    }
+
+    /// The most tasks of one fragment that this node has workers and memory for.
+    fn local_tasks_max(&self, flows: &Flows<'_, '_>) -> usize {
+        flows.context.node.runtime.sql_workers().min(self.input.memory.tasks_max())
+    }
+
+    /// The number of a fragment's shards on all nodes.
+    fn shard_count(&self, at: usize) -> usize {
+        self.served_shards
+            .unwrap_or_else(|| self.table(self.fragment(at).driver).read_sets().count())
+    }
+
+    fn order(&self, at: usize, sets: &[u32], workers_max: usize, flows: &Flows<'_, '_>) -> Order {
+        let FragmentPlan { query, encoded, split, driver, .. } = self.fragment(at);
+        let mut read = Set::new();
+        relations_read(query, &mut read);
+        let sets_of = |(relation, table): (u16, &Arc<Table>)| {
+            if split.contains(&relation) {
+                sets.to_vec()
+            } else {
+                table.read_sets().filter(|_| read.contains(&relation)).collect()
+            }
+        };
+        let mut eval = self.input.eval.clone();
+        if !self.input.tables.iter().any(|table| table.has_hnsw()) {
+            // An older peer cannot read these settings.
+            Arc::make_mut(&mut eval.format).hnsw = phantom_types::vector::SearchSettings::default();
+        }
+        Order {
+            catalog_version: flows.context.node.catalog.version(),
+            read_ts: self.read_ts,
+            query: encoded.clone(),
+            parameters: encode_values(&self.input.parameters),
+            eval,
+            sets: (0..=u16::MAX).zip(&self.input.tables).map(sets_of).collect(),
+            split: split.clone(),
+            driver: *driver,
+            shard_count: self.shard_count(at),
+            workers_max,
+        }
+    }
+
+    fn add_task(
+        &mut self,
+        fragment: usize,
+        node: NodeId,
+        sets: Vec<u32>,
+        flows: &mut Flows<'_, '_>,
+    ) -> u64 {
+        flows.queues.fragments.next_task += 1;
+        let number = flows.queues.fragments.next_task;
+        let (has_rows, credit) = (false, CREDIT_BYTES);
+        let task = Task { fragment, node, sets, has_rows, credit, parked: None, shards: None };
+        let workers = usize::from(node == self.here);
+        self.measure(&task, flows.context.now, |actual| actual.workers += workers);
+        self.tasks.insert(number, task);
+        number
+    }
+
+    /// Starts a local task over some shards.
+    fn start_shards(&mut self, at: usize, sets: Vec<u32>, flows: &mut Flows<'_, '_>) {
+        let share = (sets.len(), self.shard_count(at));
+        let input = self.task_input(at, share, |table| table.narrowed(|set| sets.contains(&set)));
+        let storage = self.storage(Some(at), Vec::new(), KeyRange::default());
+        let number = self.add_task(at, self.here, sets, flows);
+        self.run(number, input, storage, flows);
+    }
+
+    /// Starts a fragment whose driving table is local, with a task for each range of its keys.
+    fn start_ranges(&mut self, at: usize, flows: &mut Flows<'_, '_>) {
+        let FragmentPlan { driver, tasks_max, workers_max, .. } = *self.fragment(at);
+        let split = self.fragment(at).split.clone();
+        let node = &flows.context.node;
+        let workers = tasks_max.min(workers_max).min(self.local_tasks_max(flows));
+        let pieces = if split.is_empty() { 1 } else { workers };
+        let ranges = key_ranges(&self.table(driver), pieces, &node.engine);
+        let count = ranges.len();
+        self.note(at, self.here, |node| node.task_count += count);
+        if self.is_plan_only() {
+            return;
+        }
+        for range in ranges {
+            let input = self.task_input(at, (1, count), Table::clone);
+            let tables = split.iter().filter_map(|it| input.tables.get(usize::from(*it)).cloned());
+            let storage = self.storage(Some(at), tables.collect(), range);
+            let number = self.add_task(at, self.here, Vec::new(), flows);
+            self.run(number, input, storage, flows);
+        }
+    }
+
+    /// The input of a task that reads `part` of `whole` of the split tables.
+    #[expect(clippy::cast_precision_loss, reason = "there are at most a few hundred parts")]
+    fn task_input(
+        &self,
+        at: usize,
+        (part, whole): (usize, usize),
+        narrow: impl Fn(&Table) -> Table,
+    ) -> FragmentInput {
+        let fragment = self.fragment(at);
+        let mut input = FragmentInput { query: Arc::clone(&fragment.query), ..self.input.clone() };
+        let meter = Meter::of_query(&input.memory, Arc::clone(&self.is_stopped));
+        input.eval = EvalContext { meter, ..input.eval };
+        for relation in fragment.split.iter().map(|it| usize::from(*it)) {
+            if let Some(table) = input.tables.get_mut(relation) {
+                *table = Arc::new(narrow(table));
+            }
+            if let Some(Some(known)) = input.known.get_mut(relation) {
+                known.rows *= part as f64 / whole.max(1) as f64;
+            }
+        }
+        input
+    }
+
+    fn run(
+        &mut self,
+        number: u64,
+        input: FragmentInput,
+        storage: Arc<TaskStorage>,
+        flows: &mut Flows<'_, '_>,
+    ) {
+        let task = self.tasks.get_mut(&number).expect("it was just added");
+        task.shards = Some(Arc::clone(&storage.shards));
+        task.parked =
+            Some(Running::spanning(input, storage, None, 0, Arc::clone(&self.is_stopped)));
+        self.resume(number, flows);
+    }
+
+    /// Gives a parked local task to the workers, if it has credit.
+    fn resume(&mut self, number: u64, flows: &mut Flows<'_, '_>) {
+        let Some(task) = self.tasks.get_mut(&number).filter(|task| task.credit > 0) else { return };
+        let mut running = task.parked.take();
+        let Some(shards) = task.shards.as_ref().filter(|_| running.is_some()) else { return };
+        let (id, mailbox) =
+            (TaskId { job: self.job, number }, flows.queues.fragments.stepped.clone());
+        let steps = move || {
+            match running.take().expect("it ends once").step() {
+                Ok(stepped) => mailbox.post((id, stepped)),
+                Err(yielded) => running = Some(yielded),
+            }
+            running.is_some()
+        };
+        shards.submit(&flows.context.node.runtime, Box::new(steps));
+    }
+
+    fn on_stepped(&mut self, number: u64, stepped: Stepped, flows: &mut Flows<'_, '_>) {
+        let Some(task) = self.tasks.get_mut(&number) else { return };
+        match stepped.result {
+            Ok(Progress::Rows(all)) => {
+                task.parked = Some(stepped.running);
+                for rows in all {
+                    let credit = rows.size_bytes();
+                    self.deliver(number, rows, credit, flows);
+                }
+                self.resume(number, flows);
+            }
+            Ok(Progress::Done(_)) => self.end_task(number, None, flows),
+            Ok(Progress::Writes(_)) => {
+                self.end_task(number, Some(Error::internal("a fragment writes")), flows);
+            }
+            Err(error) => self.end_task(number, Some(error), flows),
+        }
+    }
+
+    fn on_reply(&mut self, number: u64, reply: Reply, flows: &mut Flows<'_, '_>) {
+        let Some(task) = self.tasks.get(&number).filter(|it| it.node != self.here) else { return };
+        match reply {
+            Reply::Rows { count: 0, .. } => {}
+            Reply::Rows { count, credit, bytes } => {
+                self.deliver(number, Rows::Remote { count, bytes }, credit, flows);
+            }
+            Reply::Summary { workers, task_plan } => {
+                self.measure(task, flows.context.now, |actual| actual.workers += workers);
+                report::keep_task_plan(&mut self.inbox.report.lock(), task.fragment, task_plan);
+            }
+            Reply::Done => self.end_task(number, None, flows),
+            Reply::Failed(error) if is_about_node(&error) => {
+                self.lose_task(number, &format!("It answered: {}.", error.message), flows);
+            }
+            Reply::Failed(error) => self.end_task(number, Some(error), flows),
+        }
+    }
+
+    fn deliver(&mut self, number: u64, rows: Rows, credit: usize, flows: &Flows<'_, '_>) {
+        let task = self.tasks.get_mut(&number).expect("the caller has looked it up");
+        task.has_rows = true;
+        task.credit = task.credit.saturating_sub_unsigned(credit as u64);
+        let count = match &rows {
+            Rows::Local(batch) => batch.rows() as u64,
+            Rows::Remote { count, .. } => *count,
+        };
+        let task = self.tasks.get(&number).expect("the caller has looked it up");
+        self.measure(task, flows.context.now, |actual| actual.rows += count);
+        // Credit bounds these rows, so they are counted but never refused.
+        let mut memory = flows.context.node.memory.share();
+        memory.count(rows.size_bytes());
+        self.inbox.push(task.fragment, Parcel { task: number, rows, credit, memory });
+    }
+
+    fn end_task(&mut self, number: u64, error: Option<Error>, flows: &Flows<'_, '_>) {
+        let Some(task) = self.tasks.remove(&number) else { return };
+        self.measure(&task, flows.context.now, |_| {});
+        match error {
+            Some(error) => self.inbox.fail(task.fragment, error),
+            None => self.complete_if_done(task.fragment),
+        }
+    }
+
+    fn complete_if_done(&self, fragment: usize) {
+        if self.tasks.values().all(|task| task.fragment != fragment) {
+            self.inbox.complete(fragment);
+        }
+    }
+
+    fn lose_node(&mut self, node: NodeId, why: &str, flows: &mut Flows<'_, '_>) {
+        let there = self.tasks.iter().filter(|(_, task)| task.node == node);
+        for number in there.map(|(number, _)| *number).collect::<Vec<_>>() {
+            self.lose_task(number, why, flows);
+        }
+    }
+
+    fn lose_task(&mut self, number: u64, why: &str, flows: &mut Flows<'_, '_>) {
+        let Some(task) = self.tasks.remove(&number) else { return };
+        mark!("a_task_of_a_fragment_was_lost");
+        // The node may only be paused.
+        self.send(task.node, number, &Request::Cancel);
+        self.lost.insert(task.node);
+        flows.queues.fragments.retries += 1;
+        if task.has_rows {
+            self.has_lost_rows = true;
+            let table = self.table(self.fragment(task.fragment).driver);
+            self.inbox.fail(task.fragment, lost_rows(&table, &task, why));
+        } else {
+            self.note(task.fragment, task.node, |node| node.task_count -= task.sets.len());
+            self.place(task.fragment, &task.sets, flows);
+        }
+    }
+}
+
+fn lost_rows(table: &Table, task: &Task, why: &str) -> Error {
+    let shards = task.sets.iter().map(|set| (set - table.sets().start).to_string());
+    let noun = if task.sets.len() == 1 { "shard" } else { "shards" };
+    let message = format!(
+        "node {} was lost while it sent the rows of {noun} {} of table \"{}\"",
+        task.node.0,
+        shards.collect::<Vec<_>>().join(", "),
+        table.name
+    );
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+        .with_detail(format!("{why} A part of the result had already been sent."))
+        .with_hint("Nothing was changed; run the query again.")
+}

@@ -1,0 +1,169 @@
+//! The messages between a gateway and a node that runs one of its fragments.
+//!
+//! ```text
+//! message  FC | [tag, job, task, ..]
+//! request  [0, .., order] | [1, .., bytes] credit | [2, ..] cancel
+//! order    [catalog version, read at, query, [value | null..], eval, [[set..]..], [split relation..],
+//!           driving relation, shard count, workers]       one list of sets for each relation
+//! reply    [0, .., count, credit, rows] | [1, .., workers, [line..]] summary | [2, ..] done | [3, .., error]
+//! ```
+//!
+//! Only members that have announced the feature `FRAGMENTS` receive them.
+
+use minicbor::decode::Error as Wrong;
+use minicbor::{Decoder, Encoder};
+use phantom_base::{Error, Timestamp};
+use phantom_types::EvalContext;
+
+use crate::cbor::{Out, Read, WRITES, Written, counted, list, maybe, write_list, write_maybe};
+use crate::gateway::TaskId;
+use crate::gateway::wire::{read_error, read_eval, write_error, write_eval};
+
+/// The first byte of these messages. No CBOR array and no envelope begins with it.
+const FRAGMENT: u8 = 0xFC;
+
+/// Whether a message between nodes is about a fragment.
+pub fn is_fragment_message(content: &[u8]) -> bool {
+    content.first() == Some(&FRAGMENT)
+}
+
+/// A message from a gateway.
+pub enum Request {
+    Run(Box<Order>),
+    /// The gateway has consumed rows worth this much credit.
+    Credit(usize),
+    Cancel,
+}
+
+/// One node's share of a fragment.
+pub struct Order {
+    /// The catalog that the node must have applied.
+    pub catalog_version: u64,
+    pub read_ts: Timestamp,
+    pub query: Vec<u8>,
+    pub parameters: Vec<Option<Vec<u8>>>,
+    pub eval: EvalContext,
+    /// The sets to read of each relation.
+    pub sets: Vec<Vec<u32>>,
+    pub split: Vec<u16>,
+    pub driver: u16,
+    /// The number of the fragment's shards on all nodes.
+    pub shard_count: usize,
+    pub workers_max: usize,
+}
+
+/// A message for a gateway.
+pub enum Reply {
+    /// Rows as encoded by `columns`.
+    Rows {
+        count: u64,
+        credit: usize,
+        bytes: Vec<u8>,
+    },
+    /// Under EXPLAIN ANALYZE: the workers that were used, and the plan of one task.
+    Summary {
+        workers: usize,
+        task_plan: Vec<String>,
+    },
+    Done,
+    Failed(Error),
+}
+
+fn encode(
+    id: TaskId,
+    (tag, fields): (u8, u64),
+    write: impl FnOnce(&mut Out<'_>) -> Written,
+) -> Vec<u8> {
+    let mut bytes = vec![FRAGMENT];
+    let mut out = Encoder::new(&mut bytes);
+    let head = out.array(3 + fields).and_then(|out| out.u8(tag)?.u64(id.job)?.u64(id.number));
+    head.and_then(write).expect(WRITES);
+    bytes
+}
+
+/// Reads a message's head: the task, the tag, and the number of further fields.
+fn open(content: &[u8]) -> Read<(TaskId, (u8, u64), Decoder<'_>)> {
+    let mut input = Decoder::new(content.get(1..).unwrap_or_default());
+    let (fields, tag) = (counted(&mut input)?, input.u8()?);
+    let id = TaskId { job: input.u64()?, number: input.u64()? };
+    Ok((id, (tag, fields.wrapping_sub(3)), input))
+}
+
+impl Request {
+    pub fn encode(&self, id: TaskId) -> Vec<u8> {
+        match self {
+            Self::Run(order) => encode(id, (0, 10), |out| order.write(out)),
+            Self::Credit(bytes) => encode(id, (1, 1), |out| out.encode(bytes).map(drop)),
+            Self::Cancel => encode(id, (2, 0), |_| Ok(())),
+        }
+    }
+
+    pub fn decode(content: &[u8]) -> Read<(TaskId, Self)> {
+        let (id, kind, mut input) = open(content)?;
+        let request = match kind {
+            (0, 10) => Self::Run(Box::new(Order::read(&mut input)?)),
+            (1, 1) => Self::Credit(input.decode()?),
+            (2, 0) => Self::Cancel,
+            other => return Err(Wrong::message(format!("request {other:?} of a fragment"))),
+        };
+        Ok((id, request))
+    }
+}
+
+impl Order {
+    fn write(&self, out: &mut Out<'_>) -> Written {
+        out.u64(self.catalog_version)?.u64(self.read_ts.0)?.bytes(&self.query)?;
+        write_list(&self.parameters, out, |value, out| write_maybe(value.as_deref(), out))?;
+        write_eval(&self.eval, true, out)?;
+        out.encode(&self.sets)?.encode(&self.split)?.u16(self.driver)?;
+        out.encode(self.shard_count)?.encode(self.workers_max).map(drop)
+    }
+
+    fn read(input: &mut Decoder<'_>) -> Read<Self> {
+        Ok(Self {
+            catalog_version: input.u64()?,
+            read_ts: Timestamp(input.u64()?),
+            query: input.bytes()?.to_vec(),
+            parameters: list(input, |input| maybe(input, |input| Ok(input.bytes()?.to_vec())))?,
+            eval: read_eval(input)?,
+            sets: input.decode()?,
+            split: input.decode()?,
+            driver: input.u16()?,
+            shard_count: input.decode()?,
+            workers_max: input.decode()?,
+        })
+    }
+}
+
+impl Reply {
+    pub fn encode(&self, id: TaskId) -> Vec<u8> {
+        match self {
+            Self::Rows { count, credit, bytes } => {
+                encode(id, (0, 3), |out| out.u64(*count)?.encode(credit)?.bytes(bytes).map(drop))
+            }
+            Self::Summary { workers, task_plan } => {
+                encode(id, (1, 2), |out| out.encode(workers)?.encode(task_plan).map(drop))
+            }
+            Self::Done => encode(id, (2, 0), |_| Ok(())),
+            Self::Failed(error) => encode(id, (3, 1), |out| write_error(error, out)),
+        }
+    }
+
+    pub fn decode(content: &[u8]) -> Read<(TaskId, Self)> {
+        let (id, kind, mut input) = open(content)?;
+        let reply = match kind {
+            (0, 3) => {
+                let (count, credit) = (input.u64()?, input.decode()?);
+                Self::Rows { count, credit, bytes: input.bytes()?.to_vec() }
+            }
+            (1, 2) => {
+                let workers = input.decode()?;
+                Self::Summary { workers, task_plan: list(&mut input, |it| Ok(it.str()?.into()))? }
+            }
+            (2, 0) => Self::Done,
+            (3, 1) => Self::Failed(read_error(&mut input)?),
+            other => return Err(Wrong::message(format!("reply {other:?} of a fragment"))),
+        };
+        Ok((id, reply))
+    }
+}

@@ -1,0 +1,560 @@
+//! Work of this node's sessions that spans several groups.
+//!
+//! A session hands a job over as it would hand a flow to the gateway, and gets the same `News`
+//! back. The job sends its own flows through the gateway, one at a time to each group.
+//!
+//! ```text
+//! statement  runs a query over several groups     snapshot  fences and opens the local replicas
+//! writes     takes its writes to their leaders    storage   the executor's view of them
+//! clock      gives snapshots their timestamps       remote    reads shards that are on other nodes
+//! fragments  runs parts of a query in parallel
+//! ```
+
+mod clock;
+mod fragments;
+mod remote;
+mod snapshot;
+mod statement;
+mod storage;
+mod writes;
+
+use std::collections::VecDeque;
+
+use phantom_base::sync::Arc;
+use phantom_base::{
+    Clock, Error, GroupId, LogIndex, Map, Nanos, NodeId, Result, SecureRandom, Set, Timestamp,
+    sqlstate,
+};
+use phantom_lsm::Engine;
+use phantom_mvcc::{Horizon, Overlay};
+use phantom_replication::Replication;
+use phantom_runtime::{Mailbox, Runtime};
+use phantom_sql::catalog::Table;
+use phantom_sql::statement::Planned;
+use phantom_types::{Datum, EvalContext, QueryMemory};
+
+use self::clock::{ClockRounds, Coverage};
+use self::fragments::{Fragments, TaskEvent};
+pub use self::fragments::{Plan, Pushdown, encode_facts, is_fragment_message};
+use self::remote::Fetchers;
+pub use self::remote::RemoteReads;
+use self::statement::Statement;
+use self::storage::ShardedStorage;
+pub use self::writes::tables_in;
+use crate::catalog::Catalog;
+use crate::gateway::{self, Gateway, Input, LEADER_WAIT_NS, News, Owner, Spanned, Start};
+use crate::leader::Shared;
+use crate::leader::work::{FlowId, Held, Level, ShardReply, ShardWork, Work};
+use crate::leader::{Running, Stepped};
+
+/// The session that a job works for.
+#[derive(Clone, Default)]
+pub struct Caller {
+    /// Its transaction; `None` for a read that needs none.
+    pub transaction: Option<gateway::Transaction>,
+    /// Its pid.
+    pub pid: u32,
+    /// Its advisory locks.
+    pub held: Option<Held>,
+    /// How long it waits for locks, in milliseconds; 0 is no limit.
+    pub lock_timeout_ms: u32,
+}
+
+/// A query to run over several groups.
+pub struct Query {
+    /// Its session.
+    pub caller: Caller,
+    /// Its plan.
+    pub planned: Arc<Planned>,
+    /// The values of its parameters.
+    pub parameters: Arc<[Datum]>,
+    /// What its expressions may know.
+    pub eval: EvalContext,
+    /// Whether foreign keys may be left to the commit.
+    pub defers: bool,
+    /// Its tables that others may have rewritten since the transaction's snapshot.
+    pub changed_tables: Vec<Arc<Table>>,
+    /// Its distributed plan, of which `planned` is the gateway's part.
+    pub pushdown: Option<Pushdown>,
+}
+
+impl Query {
+    fn level(&self) -> Level {
+        self.caller.transaction.as_ref().map_or(Level::ReadCommitted, |it| it.level)
+    }
+
+    fn read_ts(&self) -> Option<Timestamp> {
+        let served = self.pushdown.as_ref().and_then(Pushdown::read_ts);
+        served.or_else(|| self.caller.transaction.as_ref()?.read_ts)
+    }
+
+    /// The rows and the intents that its transaction has written in a group.
+    fn written_in(&self, group: GroupId) -> (Arc<Overlay>, Arc<[u64]>) {
+        let written = self.caller.transaction.as_ref().and_then(|it| it.groups.get(&group));
+        written.map(|it| (Arc::clone(&it.overlay), Arc::clone(&it.intents))).unwrap_or_default()
+    }
+
+    /// The bytes of all rows that its transaction holds on this node.
+    fn written_bytes(&self) -> usize {
+        self.caller.transaction.as_ref().map_or(0, gateway::Transaction::size_bytes)
+    }
+}
+
+/// A job.
+pub enum Request {
+    /// Runs a query. Ends as `Spanned`, or as `Finished` without a transaction.
+    Query(Box<Query>),
+    /// Takes a transaction's snapshot. Ends as `Snapshot`.
+    Snapshot,
+    /// Sends a request to each of several groups at once, and joins their answers.
+    Each(Caller, Vec<(GroupId, Work)>),
+}
+
+/// What jobs need of their node.
+pub struct Resources {
+    /// The rows.
+    pub engine: Arc<Engine>,
+    /// Keeps the versions that a job reads.
+    pub horizon: Arc<Horizon>,
+    /// The applied catalog.
+    pub catalog: Catalog,
+    /// The memory of one query.
+    pub memory: QueryMemory,
+    /// The SQL workers.
+    pub runtime: Arc<Runtime>,
+    /// The vector indexes of this node's replicas.
+    pub(crate) indexes: crate::indexes::Watcher,
+    /// Reads of remote shards.
+    pub fetchers: Fetchers,
+    /// The clock of EXPLAIN ANALYZE.
+    pub clock: Arc<dyn Clock>,
+    /// The source for volatile functions.
+    pub random: SecureRandom,
+    /// A transaction that has written more bytes than this writes intents.
+    pub intents_from_bytes: usize,
+    /// How many runs were repeated.
+    pub repeats: u64,
+}
+
+/// What a step of a job works with.
+struct Context<'a> {
+    node: &'a mut Resources,
+    gateway: &'a mut Gateway,
+    replication: &'a mut Replication,
+    now: Nanos,
+}
+
+impl Context<'_> {
+    fn step(&mut self, input: Input) {
+        self.gateway.step(input, gateway::Context { leaders: self.replication, now: self.now });
+    }
+}
+
+/// What a job waits for, other than leaders and workers.
+#[derive(Clone, Copy)]
+enum Wait {
+    /// A clock round, until a deadline.
+    Clock(u64, Nanos),
+    /// An index of a local replica, until a deadline.
+    Replica(GroupId, LogIndex, Nanos),
+    /// The log, which must cover the clock before that issues stamps.
+    Stamps,
+}
+
+/// A job's means to act: its flows, its worker and its owner.
+struct Flows<'a, 'c> {
+    context: &'a mut Context<'c>,
+    id: u64,
+    job: &'a mut Link,
+    queues: &'a mut Queues,
+}
+
+/// What connects a job to its owner and its leaders.
+struct Link {
+    owner: Owner,
+    caller: Caller,
+    in_flight: Set<GroupId>,
+    /// `Routes::voter_changes` when its last clock round began; `None` if that round was partial.
+    covered_voters: Option<u64>,
+    end: Option<News>,
+}
+
+/// What jobs wait for, and what they have for their owners.
+struct Queues {
+    rounds: ClockRounds,
+    waiting: Map<u64, Wait>,
+    stepped: Mailbox<(u64, Stepped)>,
+    news: VecDeque<(Owner, News)>,
+    fragments: Fragments,
+}
+
+impl Flows<'_, '_> {
+    /// Sends a request that is no part of the transaction.
+    fn send(&mut self, group: GroupId, work: Work) {
+        self.start(group, work, None);
+    }
+
+    /// Sends a request as a part of the transaction, if there is one.
+    fn send_part(&mut self, group: GroupId, work: Work) {
+        let mut part = self.job.caller.transaction.as_ref().map(|it| it.part(group));
+        if let (Some(part), Work::Shard(ShardWork::Fence(_))) = (&mut part, &work) {
+            // A fence reads no rows, so none travel.
+            (part.overlay, part.intents) = Default::default();
+        }
+        self.start(group, work, part);
+    }
+
+    fn start(&mut self, group: GroupId, work: Work, part: Option<gateway::Part>) {
+        let Caller { pid, held, lock_timeout_ms, .. } = self.job.caller;
+        let held = held.filter(|_| group == GroupId::ROWS);
+        let start = Start::new(Owner::Span(self.id, group), group, work);
+        self.job.in_flight.insert(group);
+        self.context.step(Input::Start(Start { part, pid, held, lock_timeout_ms, ..start }));
+    }
+
+    /// Whether a leader has not answered yet.
+    fn is_waiting(&self) -> bool {
+        !self.job.in_flight.is_empty()
+    }
+
+    fn has_visited(&self, group: GroupId) -> bool {
+        let transaction = self.job.caller.transaction.as_ref();
+        transaction.is_some_and(|it| self.context.gateway.has_visited(it.txn, group))
+    }
+
+    fn next_flow(&self) -> FlowId {
+        self.context.gateway.next_flow()
+    }
+
+    /// Releases the locks and intents of the transaction's flows from this one on.
+    fn undo(&mut self, from: FlowId) {
+        if let Some(transaction) = &self.job.caller.transaction {
+            self.context.step(Input::Undo(transaction.txn, from));
+        }
+    }
+
+    fn wait(&mut self, wait: Wait) {
+        self.queues.waiting.insert(self.id, wait);
+    }
+
+    fn await_clock_round(&mut self) {
+        let round = self.queues.rounds.join();
+        self.job.covered_voters = Some(self.context.replication.routes().voter_changes());
+        self.wait(Wait::Clock(round, self.context.now + LEADER_WAIT_NS));
+    }
+
+    /// Whether the last clock round may have missed a commit: it was partial, or voters have changed since.
+    fn has_partial_round(&self) -> bool {
+        self.job.covered_voters != Some(self.context.replication.routes().voter_changes())
+    }
+
+    /// Gives a run to the SQL workers until it has something to report.
+    fn work(&mut self, running: Box<Running>, storage: &ShardedStorage) {
+        let (id, mailbox, mut running) = (self.id, self.queues.stepped.clone(), Some(running));
+        storage.submit(
+            &self.context.node.runtime,
+            Box::new(move || {
+                match running.take().expect("it ends once").step() {
+                    Ok(stepped) => mailbox.post((id, stepped)),
+                    Err(yielded) => running = Some(yielded),
+                }
+                running.is_some()
+            }),
+        );
+    }
+
+    fn tell(&mut self, news: News) {
+        self.queues.news.push_back((self.job.owner, news));
+    }
+
+    /// Reports values of sequences at once: `currval` has them even if the statement fails.
+    fn tell_drawn(&mut self, drawn: phantom_types::SequenceNews) {
+        if !drawn.is_empty() {
+            self.tell(News::Sequences(drawn));
+        }
+    }
+
+    fn end(&mut self, news: News) {
+        self.job.end = Some(news);
+    }
+}
+
+enum Kind {
+    Statement(Box<Statement>),
+    Snapshot,
+    /// With the requests that have not been sent, and the joined answers.
+    Each(Vec<(GroupId, Work)>, Option<News>),
+}
+
+/// An event for one job.
+enum Event {
+    Start,
+    Resume,
+    Answer(GroupId, News),
+    Stepped(Stepped),
+    Credit(usize),
+    Task(TaskEvent),
+    Failed(Error),
+}
+
+impl Kind {
+    fn step(&mut self, event: Event, flows: &mut Flows<'_, '_>) -> Result<()> {
+        match (self, event) {
+            (_, Event::Failed(error)) => return Err(error),
+            (Self::Statement(it), Event::Start) => return it.start(flows),
+            (Self::Statement(it), Event::Resume) => return it.resume(flows),
+            (Self::Statement(it), Event::Answer(of, news)) => return it.answered(of, news, flows),
+            (Self::Statement(it), Event::Stepped(stepped)) => return it.stepped(stepped, flows),
+            (Self::Statement(it), Event::Credit(bytes)) => it.add_credit(bytes, flows),
+            (Self::Statement(it), Event::Task(event)) => it.on_task(event, flows),
+            (Self::Snapshot, Event::Start) => flows.await_clock_round(),
+            (Self::Snapshot, Event::Resume) => {
+                let at = flows.context.replication.clock_now();
+                let reading = flows.context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
+                flows.end(News::Snapshot(reading.expect("the horizon is behind the clock")));
+            }
+            (Self::Each(requests, _), Event::Start) => {
+                for (group, work) in std::mem::take(requests) {
+                    flows.send_part(group, work);
+                }
+            }
+            (Self::Each(_, joined), Event::Answer(group, news)) => {
+                let news = join(joined.take(), group, news)?;
+                if flows.is_waiting() { *joined = Some(news) } else { flows.end(news) }
+            }
+            (Self::Snapshot | Self::Each(..), _) => {}
+        }
+        Ok(())
+    }
+}
+
+/// Adds a group's answer to those of the other groups.
+fn join(joined: Option<News>, group: GroupId, news: News) -> Result<News> {
+    Ok(match (joined, news) {
+        (_, News::Failed(error)) => return Err(error),
+        (None, News::Kept(kept)) => {
+            News::Spanned(Box::new(Spanned { count: 0, kept: vec![(group, *kept)] }))
+        }
+        (Some(News::Spanned(mut all)), News::Kept(kept)) => {
+            all.kept.push((group, *kept));
+            News::Spanned(all)
+        }
+        (Some(News::SystemRows(all)), News::SystemRows(rows)) => {
+            News::SystemRows([all, rows].concat())
+        }
+        (Some(News::Shard(ShardReply::Waits(all))), News::Shard(ShardReply::Waits(waits))) => {
+            News::Shard(ShardReply::Waits([all, waits].concat()))
+        }
+        (None, news) => news,
+        _ => return Err(Error::internal("groups have answered one request in different ways")),
+    })
+}
+
+/// All jobs of a node.
+pub struct Spans {
+    intents_from_bytes: usize,
+    jobs: Map<u64, (Kind, Link)>,
+    by_owner: Map<Owner, u64>,
+    next: u64,
+    events: VecDeque<(u64, Event)>,
+    queues: Queues,
+}
+
+impl Spans {
+    /// No jobs yet.
+    pub fn new(runtime: &Runtime, intents_from_bytes: usize) -> Self {
+        let queues = Queues {
+            rounds: ClockRounds::default(),
+            waiting: Map::new(),
+            stepped: runtime.mailbox(),
+            news: VecDeque::new(),
+            fragments: Fragments::new(runtime),
+        };
+        let (jobs, by_owner, events) = (Map::new(), Map::new(), VecDeque::new());
+        Self { intents_from_bytes, jobs, by_owner, next: 1, events, queues }
+    }
+
+    /// A transaction that has written more bytes than this writes intents.
+    #[inline]
+    pub fn intents_from_bytes(&self) -> usize {
+        self.intents_from_bytes
+    }
+
+    /// Queues a job. An owner has one at a time, and `Each` has at least one request.
+    pub fn submit(&mut self, owner: Owner, request: Request, gateway: &Gateway) {
+        let (caller, kind) = match request {
+            Request::Query(query) => {
+                let caller = query.caller.clone();
+                (caller, Kind::Statement(Box::new(Statement::new(*query, gateway.next_flow()))))
+            }
+            Request::Snapshot => (Caller::default(), Kind::Snapshot),
+            Request::Each(caller, requests) => {
+                assert!(!requests.is_empty(), "a job without requests would never end");
+                (caller, Kind::Each(requests, None))
+            }
+        };
+        let id = self.next;
+        self.next += 1;
+        self.jobs.insert(
+            id,
+            (kind, Link { owner, caller, in_flight: Set::new(), covered_voters: None, end: None }),
+        );
+        assert!(self.by_owner.insert(owner, id).is_none(), "{owner:?} has one job at a time");
+        self.events.push_back((id, Event::Start));
+    }
+
+    /// An owner has taken this many bytes of rows.
+    pub fn add_credit(&mut self, owner: Owner, bytes: usize) {
+        if let Some(id) = self.by_owner.get(&owner) {
+            self.events.push_back((*id, Event::Credit(bytes)));
+        }
+    }
+
+    /// Ends an owner's job, if it has one. The owner hears nothing more of it.
+    pub fn cancel(&mut self, owner: Owner, gateway: &mut Gateway, context: gateway::Context<'_>) {
+        self.queues.news.retain(|(to, _)| *to != owner);
+        if let Some(id) = self.by_owner.get(&owner).copied() {
+            self.remove(id, gateway, context);
+        }
+    }
+
+    fn remove(&mut self, id: u64, gateway: &mut Gateway, context: gateway::Context<'_>) {
+        let (_, link) = self.jobs.remove(&id).expect("the caller has looked it up");
+        self.by_owner.remove(&link.owner);
+        self.queues.waiting.remove(&id);
+        self.queues.fragments.forget(id);
+        for group in link.in_flight {
+            gateway.step(Input::Cancel(Owner::Span(id, group)), context);
+        }
+    }
+
+    /// Takes the end of a job's flow.
+    pub fn answered(&mut self, id: u64, group: GroupId, news: News) {
+        self.events.push_back((id, Event::Answer(group, news)));
+    }
+
+    /// Takes a peer's answer to a clock round.
+    pub fn clock_answered(&mut self, peer: NodeId, round: u64) {
+        self.queues.rounds.note_answer(peer, round);
+    }
+
+    /// Queues what workers, clock rounds and replicas have come to.
+    pub fn poll(&mut self, replication: &mut Replication, now: Nanos) {
+        let Queues { rounds, waiting, stepped, fragments, .. } = &mut self.queues;
+        self.events.extend(fragments.poll(now).into_iter().map(|(id, it)| (id, Event::Task(it))));
+        self.events.extend(stepped.take().into_iter().map(|(id, it)| (id, Event::Stepped(it))));
+
+        waiting.retain(|id, wait| {
+            let event = match *wait {
+                Wait::Clock(round, _)
+                    if replication.is_settled()
+                        && let Some(coverage) = rounds.coverage(round, replication) =>
+                {
+                    if let (Coverage::Partial, Some((_, job))) = (coverage, self.jobs.get_mut(id)) {
+                        job.covered_voters = None;
+                    }
+                    Event::Resume
+                }
+                Wait::Clock(_, give_up) if now >= give_up => Event::Failed(no_majority()),
+                Wait::Replica(group, index, give_up)
+                    if replication.applied_index(group) >= index || now >= give_up =>
+                {
+                    Event::Resume
+                }
+                Wait::Stamps if replication.tick_hlc().is_some() => Event::Resume,
+                _ => return true,
+            };
+            self.events.push_back((*id, event));
+            false
+        });
+    }
+
+    /// The clock round to send to all peers, if one is due.
+    pub fn round_to_send(&mut self, now: Nanos) -> Option<u64> {
+        let is_wanted = self.queues.waiting.values().any(|wait| matches!(wait, Wait::Clock(..)));
+        is_wanted.then(|| self.queues.rounds.take_due(now)).flatten()
+    }
+
+    /// When time alone makes a difference again.
+    pub fn next_deadline(&self) -> Option<Nanos> {
+        let deadlines = self.queues.waiting.values().filter_map(|wait| match wait {
+            Wait::Clock(..) => Some(self.queues.rounds.resend_at()),
+            Wait::Replica(_, _, give_up) => Some(*give_up),
+            Wait::Stamps => None,
+        });
+        deadlines.chain(self.queues.fragments.next_deadline()).min()
+    }
+
+    /// Whether `step` or `next_news` has something to do.
+    #[inline]
+    pub fn has_work(&self) -> bool {
+        !self.events.is_empty() || !self.queues.news.is_empty()
+    }
+
+    /// The next news for an owner.
+    #[inline]
+    pub fn next_news(&mut self) -> Option<(Owner, News)> {
+        self.queues.news.pop_front()
+    }
+
+    /// Handles one queued event; false if there is none.
+    pub fn step(
+        &mut self,
+        node: &mut Resources,
+        gateway: &mut Gateway,
+        replication: &mut Replication,
+        now: Nanos,
+    ) -> bool {
+        let Some((id, event)) = self.events.pop_front() else { return false };
+        let Some((kind, job)) = self.jobs.get_mut(&id) else { return true };
+        if let Event::Answer(group, _) = &event {
+            job.in_flight.remove(group);
+        }
+        let context = &mut Context { node, gateway, replication, now };
+        let result = kind.step(event, &mut Flows { context, id, job, queues: &mut self.queues });
+        let Some(end) = result.as_ref().err().cloned().map(News::Failed).or(job.end.take()) else {
+            return true;
+        };
+        let (owner, txn) = (job.owner, job.caller.transaction.as_ref().map(|it| it.txn));
+        let first_flow = if let Kind::Statement(it) = kind { Some(it.first_flow()) } else { None };
+        let context = gateway::Context { leaders: replication, now };
+        // First, so that the session finds its overlays unshared.
+        self.remove(id, gateway, context);
+        if let (Err(_), Some(txn), Some(from)) = (result, txn, first_flow) {
+            // The session may bind the statement again, and must not meet these intents.
+            gateway.step(Input::Undo(txn, from), context);
+        }
+        self.queues.news.push_back((owner, end));
+        true
+    }
+}
+
+fn no_majority() -> Error {
+    let message = "cannot take a snapshot: a majority of the nodes does not answer";
+    Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
+        .with_hint("Nothing was done. See `phantomdb status` for the members that are missing.")
+}
+
+impl Resources {
+    /// Takes the engine, the catalog and the limits that this node's leaders use.
+    pub fn beside(
+        leaders: &mut Shared,
+        runtime: &Arc<Runtime>,
+        clock: &Arc<dyn Clock>,
+        fetchers: Fetchers,
+    ) -> Self {
+        Self {
+            fetchers,
+            engine: Arc::clone(&leaders.engine),
+            horizon: Arc::clone(&leaders.horizon),
+            catalog: leaders.catalog.clone(),
+            indexes: leaders.indexes.clone(),
+            memory: leaders.memory.clone(),
+            runtime: Arc::clone(runtime),
+            clock: Arc::clone(clock),
+            intents_from_bytes: leaders.intents_from_bytes,
+            repeats: 0,
+            random: SecureRandom::drawn(&mut leaders.random),
+        }
+    }
+}

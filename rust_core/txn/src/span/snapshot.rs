@@ -1,0 +1,278 @@
+//! Opens a statement's snapshot of several groups.
+//!
+//! 1. A clock round gives the timestamp, unless the transaction has one and only reads.
+//! 2. Each group's leader *fences* it: later commits get greater timestamps, and earlier ones are
+//!    waited for. The leader answers with its applied index.
+//! 3. Once the local replicas have applied those indexes, they are read. A shard without a usable
+//!    replica here is read from its leader.
+
+use phantom_base::sync::Arc;
+use phantom_base::{
+    Error, GroupId, LogIndex, Map, Nanos, Result, Set, Timestamp, mutant, sqlstate,
+};
+use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
+use phantom_mvcc::{Mode, Reader, View};
+use phantom_replication::entry::BoundTable;
+use phantom_replication::features::MEMBERS;
+use phantom_sql::bound::{Command, WhenTaken};
+use phantom_sql::catalog::Table;
+use phantom_sql::statement::Planned;
+use phantom_sql::system::NOBODYS;
+
+use super::remote::{Fetcher, Pages, RemoteStorage};
+use super::storage::{SetStorage, ShardedStorage};
+use super::writes::tables_in;
+use super::{Context, Flows, Query, Wait};
+use crate::catalog::bound_table;
+use crate::gateway::LEADER_WAIT_NS;
+use crate::leader::work::{Fence, KeyRange, Level, ShardWork, Work};
+use crate::leader::{GroupStorage, StorageCheck, TakenRows, WRITER, schema_key_in, stale_schema};
+
+/// A shard is read from its leader if the local replica is still behind after this long.
+const REPLICA_WAIT_NS: Nanos = 1_000_000_000;
+
+/// An INSERT of this many rows does not look for its keys in remote shards, but leaves that to their leaders.
+const BULK_ROWS: usize = 32;
+
+/// The groups that a statement may read.
+pub fn groups_of(query: &Query) -> Set<GroupId> {
+    let stored = query.planned.tables.iter().filter(|table| table.colocation != NOBODYS);
+    let mut groups: Set<GroupId> =
+        stored.flat_map(|table| table.read_sets()).map(group_of_set).collect();
+    let is_analysis = matches!(query.planned.query.command, Command::Analyze(_));
+    // That group has the statistics, the session's advisory locks and the former descriptors.
+    if is_analysis || query.caller.held.is_some() || !query.changed_tables.is_empty() {
+        groups.insert(GroupId::ROWS);
+    }
+    groups
+}
+
+/// The fences of one run of a statement.
+pub struct Fences {
+    /// The timestamp at which the newest rows are read.
+    at: Timestamp,
+    /// The indexes that the local replicas have not applied yet.
+    missing: Map<GroupId, LogIndex>,
+    taken: Map<GroupId, TakenRows>,
+    /// When the last leader answered.
+    answered: Nanos,
+}
+
+impl Fences {
+    /// Fences all groups of a statement at this node's clock.
+    pub fn send(query: &Query, flows: &mut Flows<'_, '_>) -> Self {
+        let fences = Self::none(flows.context);
+        let is_serializable = query.level() == Level::Serializable;
+        for group in groups_of(query) {
+            let mut fence = fence_of(&query.planned, set_of_group(group), fences.at);
+            if may_be_remote(group, flows.context) {
+                fence.tables = committed_tables(query, group);
+            }
+            let work = Work::Shard(ShardWork::Fence(Box::new(fence)));
+            let has_session_locks = group == GroupId::ROWS && query.caller.held.is_some();
+            // A leader needs the transaction only to note its reads, or to know its own locks.
+            if is_serializable || has_session_locks || flows.has_visited(group) {
+                flows.send_part(group, work);
+            } else {
+                flows.send(group, work);
+            }
+        }
+        fences
+    }
+
+    /// No fences: the replicas are read as they are, and the leaders compare what that shows.
+    pub fn none(context: &mut Context<'_>) -> Self {
+        let at = context.replication.clock_now();
+        Self { at, missing: Map::new(), taken: Map::new(), answered: 0 }
+    }
+
+    /// The timestamp that was fenced.
+    pub fn at(&self) -> Timestamp {
+        self.at
+    }
+
+    /// Takes a leader's answer.
+    pub fn note(
+        &mut self,
+        group: GroupId,
+        index: LogIndex,
+        taken: Vec<(Vec<u8>, Mode)>,
+        now: Nanos,
+    ) {
+        if !mutant!("no_fence") {
+            self.missing.insert(group, index);
+        }
+        self.taken.insert(group, taken.into_iter().collect());
+        self.answered = now;
+    }
+
+    /// The groups in which another transaction keeps writers out of one of these tables.
+    pub fn closed_groups(&self, tables: &[Arc<Table>]) -> Vec<GroupId> {
+        let is_closed = |group: GroupId, taken: &TakenRows| {
+            tables_in(tables, group).iter().any(|table| {
+                let key = schema_key_in(set_of_group(group), table.oid);
+                taken.get(&key).is_some_and(|lowest| *lowest <= WRITER)
+            })
+        };
+        let taken = self.taken.iter().filter(|(_, taken)| !taken.is_empty());
+        taken.filter(|(group, taken)| is_closed(**group, taken)).map(|(group, _)| *group).collect()
+    }
+
+    /// What to wait for until the local replicas have caught up; `None` once those that will be read have.
+    ///
+    /// # Errors
+    /// `57P03` for a replica that stays behind, and cannot be replaced by its leader.
+    pub fn catch_up(&mut self, context: &Context<'_>) -> Result<Option<Wait>> {
+        let replication = &*context.replication;
+        self.missing.retain(|group, index| replication.applied_index(*group) < *index);
+        for (group, index) in &self.missing {
+            let may_be_remote = may_be_remote(*group, context);
+            let patience = if may_be_remote { REPLICA_WAIT_NS } else { LEADER_WAIT_NS };
+            // A replica without a vote is catching up, or about to be dropped.
+            let route = replication.routes().of(*group);
+            let votes = route.is_none_or(|route| route.voters.contains(&replication.node()));
+            let is_current = votes && replication.is_readable(*group);
+            if context.now < self.answered + patience && (is_current || !may_be_remote) {
+                return Ok(Some(Wait::Replica(*group, *index, self.answered + patience)));
+            }
+            if !may_be_remote {
+                return Err(behind(*group));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether this node's replica of a group has all that the fence has waited for.
+    fn is_local(&self, group: GroupId, context: &Context<'_>) -> bool {
+        context.replication.is_readable(group) && !self.missing.contains_key(&group)
+    }
+
+    /// Opens the groups: at the transaction's snapshot if `snapshot` names one, with the newest rows beside it
+    /// for a write. Also returns the check that a worker must run first.
+    ///
+    /// # Errors
+    /// A stale schema, or `40001` if the versions were collected while this node was paused.
+    pub fn open(
+        mut self,
+        query: &Query,
+        snapshot: Option<Timestamp>,
+        context: &Context<'_>,
+    ) -> Result<(ShardedStorage, Option<(StorageCheck, Reader)>)> {
+        let (mut sets, mut newest_sets, mut check) = (Map::new(), Map::new(), None);
+        let (at, mut fetcher) = (snapshot.unwrap_or(self.at), None::<Arc<Fetcher>>);
+        let has_newest = snapshot.is_some() && query.planned.query.is_write();
+        let is_bulk = matches!(&query.planned.query.command, Command::Insert(it) if it.rows.len() >= BULK_ROWS);
+        for group in groups_of(query) {
+            let (overlay, intents) = query.written_in(group);
+            let is_fenced = self.taken.contains_key(&group);
+            let (set, taken) = (set_of_group(group), self.taken.remove(&group).unwrap_or_default());
+            let view = |at| {
+                let reading = context.node.horizon.read_replica(group, at, &intents)?;
+                Some(View::new(Reader::new(Arc::clone(&context.node.engine), reading), &overlay))
+            };
+            let is_local = self.is_local(group, context);
+            if let Some(seen) = is_local.then(|| view(at)).flatten() {
+                let newest = has_newest.then(|| view(self.at).ok_or_else(late)).transpose()?;
+                if group == GroupId::ROWS && snapshot.is_some() && !query.changed_tables.is_empty()
+                {
+                    let tables = StorageCheck::of(query.changed_tables.clone());
+                    check = Some((tables, seen.stored().clone()));
+                }
+                let level = (snapshot.is_some(), None);
+                let mut local = GroupStorage::over(set, (seen, newest), taken, intents, level)
+                    .searching(&context.node.indexes);
+                newest_sets
+                    .extend(local.take_newest().map(|it| (set, SetStorage::Local(it.into()))));
+                sets.insert(set, SetStorage::Local(local.into()));
+                continue;
+            }
+            if !may_be_remote(group, context) {
+                return Err(if is_local { late() } else { behind(group) });
+            }
+            phantom_base::mark!("a_shard_is_read_from_its_leader");
+            if fetcher.is_none() {
+                // Peers keep their versions for the reads that this node has registered.
+                let reading = context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
+                fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?));
+            }
+            let pages = Pages::new(fetcher.clone().expect("created above"), group, at, intents);
+            let mut remote = RemoteStorage::new(set, pages, overlay, taken, snapshot.is_some());
+            if let Some(target) = query.planned.tables.first().filter(|_| !is_fenced && is_bulk) {
+                remote.assume_empty(target);
+            }
+            if has_newest {
+                newest_sets.insert(set, SetStorage::Remote(remote.newest_at(self.at)));
+            }
+            sets.insert(set, SetStorage::Remote(remote));
+        }
+        Ok((ShardedStorage::new(sets, newest_sets, fetcher), check))
+    }
+}
+
+/// Checks that the fenced replicas have the tables that a statement was bound to. One commit
+/// changes a table in all of its shards, so the first one that is read speaks for all.
+///
+/// # Errors
+/// A stale schema: the session binds the statement again.
+pub fn check_schemas(query: &Query, context: &Context<'_>) -> Result<()> {
+    for table in query.planned.tables.iter().filter(|table| table.colocation != NOBODYS) {
+        let Some(set) = table.read_sets().next() else { continue };
+        let (overlay, _) = query.written_in(group_of_set(set));
+        let is_own = overlay.get(&schema_key_in(set, table.oid)).is_some();
+        if !is_own && may_be_remote(group_of_set(set), context) {
+            continue; // The leader has checked it.
+        }
+        if context.node.catalog.schema_version(set, table.oid, &overlay) != Some(table.version) {
+            return Err(stale_schema());
+        }
+    }
+    Ok(())
+}
+
+/// Whether a group may be read from its leader. Every node reads the catalog's group itself.
+fn may_be_remote(group: GroupId, context: &Context<'_>) -> bool {
+    group > GroupId::ROWS && context.replication.named_by_all() & MEMBERS != 0
+}
+
+/// The tables of which this group is the first shard read, except those that the transaction has changed.
+fn committed_tables(query: &Query, group: GroupId) -> Vec<BoundTable> {
+    let (set, (overlay, _)) = (set_of_group(group), query.written_in(group));
+    let tables = query.planned.tables.iter().filter(|table| {
+        table.is_distributed()
+            && table.read_sets().next() == Some(set)
+            && overlay.get(&schema_key_in(set, table.oid)).is_none()
+    });
+    tables.map(|table| bound_table(table)).collect()
+}
+
+fn behind(group: GroupId) -> Error {
+    let message = format!("this node's replica of group {} is behind", group.0);
+    Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
+        .with_hint("Nothing was done. Use another node, or see `phantomdb status`.")
+}
+
+fn fence_of(planned: &Planned, set: u32, at: Timestamp) -> Fence {
+    let range = |relation: RelationId| (relation.prefix().to_vec(), relation.end().to_vec());
+    let rows_of = |table: &Arc<Table>| {
+        let is_here = table.colocation != NOBODYS && table.reads_set(set);
+        is_here.then(|| range(RelationId { set, number: table.storage_id }))
+    };
+    let mut reads: Set<KeyRange> = planned.tables.iter().filter_map(rows_of).collect();
+    // A commit may have only such an index entry here, and its row in another shard.
+    for table in planned.tables.iter().filter(|table| table.sets().contains(&set)) {
+        let global = table.indexes.iter().filter(|index| index.is_global(table));
+        reads.extend(global.map(|index| range(RelationId { set, number: index.storage_id })));
+    }
+    let skipped = planned.locks.iter().filter(|lock| lock.taken == WhenTaken::Skip);
+    let skipped = skipped.filter_map(|lock| planned.tables.get(usize::from(lock.relation)));
+    let mut skips: Vec<KeyRange> = skipped.filter_map(rows_of).collect();
+    if planned.takes_locks() {
+        skips.push(range(RelationId::schema(set)));
+    }
+    Fence { at, reads: reads.into_iter().collect(), skips, tables: Vec::new() }
+}
+
+fn late() -> Error {
+    let message = "could not serialize access: the statement's snapshot is too old";
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message).with_hint("Nothing was done; try again.")
+}

@@ -1,0 +1,586 @@
+//! A spanning statement: the executor runs here, over all its groups.
+//!
+//! Each *run* opens a snapshot, computes rows and writes on a SQL worker, and sends the writes to
+//! their leaders, which lock and compare them. At READ COMMITTED a changed row discards the run
+//! and keeps its locks, and the statement runs again at a new snapshot. Higher levels get `40001`.
+//!
+//! - `INSERT .. VALUES` first runs without a snapshot, because leaders compare everything that it
+//!   rests on. An error or a skipped row may come from a stale replica, so it runs again with one.
+//! - A statement that has looked for child rows first only takes its locks, and then runs again:
+//!   once the parents are locked, no child can be added unseen.
+//! - Intents cannot be discarded while their locks are kept. A statement that has written some
+//!   and must run again is undone; if that repeats, or it needs the second look, it locks its tables.
+
+use phantom_base::sync::{Arc, AtomicBool, Ordering};
+use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, mark, sqlstate};
+use phantom_sql::bound::Command;
+use phantom_sql::execute::{Finished, FragmentInput, RowWrite, Seen, Storage, concurrent_update};
+use phantom_types::{Draws, EvalContext, Meter, SequenceValues, Share, has_used_up_values};
+
+use super::fragments::{Gather, TaskEvent};
+use super::snapshot::{Fences, check_schemas, groups_of};
+use super::storage::ShardedStorage;
+use super::writes::{Applying, empty, locked_keys, split};
+use super::{Flows, Query, Wait};
+use crate::gateway::{Delivery, News, Spanned};
+use crate::leader::work::{
+    Apply, FlowId, Kept, Level, Rows, ShardReply, ShardWork, Then, Verdict, Work,
+};
+use crate::leader::{
+    CREDIT_BYTES, Progress, REPEATS_MAX, Running, Stepped, changed_reads, hidden_keys,
+    too_much_returned,
+};
+
+/// After this many runs that were undone, a statement locks its tables.
+const UNDONE_MAX: u32 = 2;
+
+/// What a statement waits for.
+enum Stage {
+    /// Values of sequences.
+    Values,
+    /// A clock round.
+    Clock,
+    /// The answers to its fences, then the local replicas, then stamps for row ids.
+    Fences(Fences),
+    /// A worker.
+    Working,
+    /// Its client, to take rows; or its fragments, to deliver some.
+    Credit,
+    /// The leaders of its writes. With the end of the run, if these writes are its last.
+    Applying(Applying, Then, Option<Finished>),
+    /// The leader of the sequences, to take unused values back.
+    Returning(Finished),
+}
+
+/// One execution of a statement.
+#[derive(Default)]
+struct Run {
+    storage: Option<Arc<ShardedStorage>>,
+    parked: Option<Box<Running>>,
+    /// The tasks of its fragments.
+    gather: Option<Box<Gather>>,
+    /// Rows that may not leave before the run is final.
+    held: Vec<Delivery>,
+    held_bytes: usize,
+    /// What the leaders have accepted.
+    kept: Vec<(GroupId, Kept)>,
+    has_intents: bool,
+    /// Whether its timestamp has come from a clock round, and the leaders have not confirmed it.
+    has_round: bool,
+    /// For the writes that are on their way.
+    writing: Share,
+}
+
+/// See the module.
+pub struct Statement {
+    query: Query,
+    stage: Stage,
+    run: Run,
+    /// Whether this run reads the replicas without a snapshot.
+    is_unfenced: bool,
+    /// The values of sequences that each run starts with.
+    values: Vec<SequenceValues>,
+    /// How many times the values of one row it asks for next.
+    values_factor: u64,
+    repeats: u32,
+    undone: u32,
+    /// The keys that it has held since before this run.
+    held_keys: Option<Set<Vec<u8>>>,
+    has_tables: bool,
+    /// Where the locks of discarded runs are.
+    grants: Vec<(GroupId, Kept)>,
+    /// The first flow of the statement, and the first that is undone when it runs again.
+    first_flows: (FlowId, FlowId),
+    /// Bytes of rows that may still be sent.
+    credit: i64,
+    has_sent_rows: bool,
+    is_cancelled: Arc<AtomicBool>,
+}
+
+impl Drop for Statement {
+    fn drop(&mut self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Statement {
+    /// A statement that has not started; its flows will begin with `first_flow`.
+    pub fn new(query: Query, first_flow: FlowId) -> Self {
+        Self {
+            is_unfenced: is_plain_insert(&query),
+            query,
+            stage: Stage::Values,
+            run: Run::default(),
+            values: Vec::new(),
+            values_factor: 1,
+            repeats: 0,
+            undone: 0,
+            held_keys: None,
+            has_tables: false,
+            grants: Vec::new(),
+            first_flows: (first_flow, first_flow),
+            credit: CREDIT_BYTES,
+            has_sent_rows: false,
+            is_cancelled: Arc::default(),
+        }
+    }
+
+    /// The first flow that it may have sent.
+    pub fn first_flow(&self) -> FlowId {
+        self.first_flows.0
+    }
+
+    /// Starts it.
+    pub fn start(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
+        if self.query.planned.sequences.is_empty() {
+            return self.begin_run(flows);
+        }
+        self.draw(flows);
+        Ok(())
+    }
+
+    fn draw(&mut self, flows: &mut Flows<'_, '_>) {
+        let calls = self.query.planned.sequences.iter();
+        let calls = calls.map(|(of, count)| (*of, u64::from(*count) * self.values_factor));
+        let work = Work::Shard(ShardWork::Draw(calls.collect(), Vec::new()));
+        self.stage = Stage::Values;
+        // Sequences that the transaction has created or altered are in its overlay.
+        if flows.has_visited(GroupId::ROWS) {
+            flows.send_part(GroupId::ROWS, work);
+        } else {
+            flows.send(GroupId::ROWS, work);
+        }
+    }
+
+    fn begin_run(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
+        self.run = Run::default();
+        if self.is_unfenced {
+            self.stage = Stage::Fences(Fences::none(flows.context));
+        } else if self.query.read_ts().is_some() && !self.query.planned.query.is_write() {
+            self.stage = Stage::Fences(Fences::send(&self.query, flows));
+        } else {
+            self.run.has_round = true;
+            self.stage = Stage::Clock;
+            flows.await_clock_round();
+            return Ok(());
+        }
+        self.resume(flows)
+    }
+
+    /// Goes on after a clock round, or looks again at the replicas and the clock.
+    pub fn resume(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
+        if let Stage::Clock = self.stage {
+            self.stage = Stage::Fences(Fences::send(&self.query, flows));
+        }
+        let Stage::Fences(fences) = &mut self.stage else { return Ok(()) };
+        if flows.is_waiting() {
+            return Ok(());
+        }
+        if std::mem::take(&mut self.run.has_round) && flows.has_partial_round() {
+            // The replies have carried the leaders' clocks, which cover the commits of their groups.
+            mark!("a_partial_clock_round_is_fenced_twice");
+            *fences = Fences::send(&self.query, flows);
+            return self.resume(flows);
+        }
+        let tables = &self.query.planned.tables;
+        let closed = fences.closed_groups(tables);
+        if !closed.is_empty() {
+            // It must see what the holder of the table commits.
+            let applies = closed.into_iter().map(|group| (group, empty(tables, group, Then::Hold)));
+            self.apply(applies.collect(), Then::Hold, None, flows);
+            return Ok(());
+        }
+        if let Some(wait) = fences.catch_up(flows.context)? {
+            flows.wait(wait);
+            return Ok(());
+        }
+        let replication = &mut *flows.context.replication;
+        let Some(keys) = hidden_keys(replication.node(), replication, &self.query.planned) else {
+            flows.wait(Wait::Stamps);
+            return Ok(());
+        };
+        let Stage::Fences(fences) = std::mem::replace(&mut self.stage, Stage::Working) else {
+            unreachable!("matched above")
+        };
+        self.open(fences, keys, flows)
+    }
+
+    /// Opens the snapshot and gives the run to a worker.
+    fn open(
+        &mut self,
+        fences: Fences,
+        hidden_keys: Vec<[u8; 12]>,
+        flows: &mut Flows<'_, '_>,
+    ) -> Result<()> {
+        let Query { planned, parameters, eval, defers, .. } = &self.query;
+        if !self.is_unfenced {
+            check_schemas(&self.query, flows.context)?;
+        }
+        let snapshot = self.query.read_ts().filter(|_| !self.is_unfenced);
+        let read_ts = snapshot.unwrap_or(fences.at());
+        let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
+        let clock_ms = flows.context.replication.clock_now().ms();
+        let node = &mut *flows.context.node;
+        let draws = Draws::of(&mut node.random).at(clock_ms);
+        draws.add(self.values.clone());
+        let memory = node.memory.for_fragments();
+        let meter = Meter::of_query(&memory, Arc::clone(&self.is_cancelled));
+        let has_choice = planned.tables.len() > 1
+            || planned.query.has_join()
+            || planned.query.analysis.is_some();
+        let (overlay, _) = self.query.written_in(GroupId::ROWS);
+        let input = FragmentInput {
+            query: Arc::clone(&planned.query),
+            tables: planned.tables.clone(),
+            parameters: Arc::clone(parameters),
+            eval: EvalContext { meter, draws, ..eval.clone() },
+            hidden_keys,
+            memory,
+            defers: *defers,
+            clock: Some(Arc::clone(&node.clock)),
+            known: if has_choice { node.catalog.known(&planned.tables, &overlay) } else { vec![] },
+        };
+        let storage = Arc::new(storage);
+        self.run.storage = Some(Arc::clone(&storage));
+        let cancelled = Arc::clone(&self.is_cancelled);
+        let part_bytes = node.intents_from_bytes;
+        let mut rows: Arc<dyn Storage> = storage.clone();
+        if let Some(pushdown) = &self.query.pushdown {
+            let (gather, gathered) =
+                Gather::start((&self.query, pushdown), &input, (&storage, read_ts), flows);
+            (self.run.gather, rows) = (Some(Box::new(gather)), gathered);
+        }
+        let running = Running::spanning(input, rows, check, part_bytes, cancelled);
+        flows.work(running, &storage);
+        Ok(())
+    }
+
+    /// Takes the end of one of its flows.
+    pub fn answered(
+        &mut self,
+        group: GroupId,
+        news: News,
+        flows: &mut Flows<'_, '_>,
+    ) -> Result<()> {
+        match (news, &mut self.stage) {
+            (News::Failed(error), _) => Err(error),
+            (News::Shard(ShardReply::Values(values)), Stage::Values) => {
+                self.values.extend(values);
+                self.begin_run(flows)
+            }
+            (News::Shard(ShardReply::Fenced(index, taken)), Stage::Fences(fences)) => {
+                fences.note(group, index, taken, flows.context.now);
+                self.resume(flows)
+            }
+            (News::Kept(kept), Stage::Applying(applying, ..)) => {
+                match applying.answered(group, *kept, flows) {
+                    Some((verdict, kept)) => self.applied(verdict, kept, flows),
+                    None => Ok(()),
+                }
+            }
+            (News::Shard(ShardReply::Values(_)), Stage::Returning(_)) => {
+                let stage = std::mem::replace(&mut self.stage, Stage::Working);
+                let Stage::Returning(finished) = stage else { unreachable!("matched above") };
+                self.end(finished, flows);
+                Ok(())
+            }
+            _ => Err(Error::internal("a leader has answered another request of the statement")),
+        }
+    }
+
+    /// Takes a step back from its worker.
+    pub fn stepped(&mut self, stepped: Stepped, flows: &mut Flows<'_, '_>) -> Result<()> {
+        match stepped.result {
+            Ok(Progress::Rows(rows)) => {
+                self.run.parked = Some(stepped.running);
+                self.send_rows(rows, flows)
+            }
+            Ok(Progress::Writes(writes)) => {
+                self.run.parked = Some(stepped.running);
+                self.check_snapshot(&writes)?;
+                let tables = &self.query.planned.tables;
+                let applies = split(tables, (&writes, &[]), Then::WriteIntents, true);
+                self.reserve(&applies, flows)?;
+                self.apply(applies, Then::WriteIntents, None, flows);
+                Ok(())
+            }
+            Ok(Progress::Done(finished)) => {
+                flows.tell_drawn(stepped.running.drawn());
+                drop(stepped.running);
+                self.computed(finished, flows)
+            }
+            Err(error) if has_used_up_values(&error) => {
+                self.values_factor *= 2;
+                self.discard_run(flows);
+                self.draw(flows);
+                Ok(())
+            }
+            Err(_) if self.may_gather_again() => self.run_again(flows),
+            Err(_) if self.is_unfenced => self.run_again(flows),
+            Err(error) => {
+                flows.tell_drawn(stepped.running.drawn());
+                Err(self.conflict_or(error))
+            }
+        }
+    }
+
+    /// Whether the run has lost a node of its fragments, and the client has seen nothing of it.
+    fn may_gather_again(&mut self) -> bool {
+        let both = self.run.gather.as_ref().zip(self.query.pushdown.as_mut());
+        !self.has_sent_rows && both.is_some_and(|(gather, pushdown)| gather.prepare_retry(pushdown))
+    }
+
+    /// Takes an event of its fragments' tasks.
+    pub fn on_task(&mut self, event: TaskEvent, flows: &mut Flows<'_, '_>) {
+        if let Some(gather) = &mut self.run.gather {
+            gather.on_event(event, flows);
+            self.add_credit(0, flows);
+        }
+    }
+
+    /// A constraint violation becomes `40001` where a serializable transaction could not see its cause.
+    fn conflict_or(&self, error: Error) -> Error {
+        let violations = [sqlstate::UNIQUE_VIOLATION, sqlstate::FOREIGN_KEY_VIOLATION];
+        let is_conflict = self.query.level() == Level::Serializable
+            && violations.contains(&error.sqlstate)
+            && self.run.storage.as_ref().is_some_and(|storage| storage.has_met_newer_row());
+        if is_conflict { changed_reads() } else { error }
+    }
+
+    fn send_rows(&mut self, rows: Vec<Rows>, flows: &mut Flows<'_, '_>) -> Result<()> {
+        let planned = &self.query.planned;
+        let may_run_again = planned.takes_locks() || !planned.sequences.is_empty();
+        for rows in rows {
+            let Rows::Local(batch) = rows else { unreachable!("the statement runs on this node") };
+            let (bytes, limit) = (batch.size_bytes(), flows.context.node.memory.bytes);
+            let mut memory = flows.context.node.memory.share();
+            memory.resize(bytes)?;
+            let delivery = Delivery { batch, credit: bytes, memory };
+            if may_run_again {
+                self.run.held.push(delivery);
+                self.run.held_bytes += bytes;
+                if self.run.held_bytes > limit {
+                    return Err(too_much_returned(limit));
+                }
+            } else {
+                self.credit = self.credit.saturating_sub_unsigned(bytes as u64);
+                self.has_sent_rows = true;
+                flows.tell(News::Rows(delivery));
+            }
+        }
+        self.stage = Stage::Credit;
+        self.add_credit(0, flows);
+        Ok(())
+    }
+
+    /// Its client has taken this many bytes of rows.
+    pub fn add_credit(&mut self, bytes: usize, flows: &mut Flows<'_, '_>) {
+        self.credit = self.credit.saturating_add_unsigned(bytes as u64);
+        let is_starved = self.run.gather.as_mut().is_some_and(|gather| {
+            gather.return_credit(flows);
+            gather.is_starved()
+        });
+        if self.credit > 0 && !is_starved && matches!(self.stage, Stage::Credit) {
+            self.next_step(flows);
+        }
+    }
+
+    fn next_step(&mut self, flows: &mut Flows<'_, '_>) {
+        self.stage = Stage::Working;
+        let running = self.run.parked.take().expect("a run is parked between its steps");
+        flows.work(running, self.run.storage.as_ref().expect("a run has its storage"));
+    }
+
+    /// The executor is through: sends what remains to be written and locked.
+    fn computed(&mut self, mut finished: Finished, flows: &mut Flows<'_, '_>) -> Result<()> {
+        let planned = Arc::clone(&self.query.planned);
+        if let Command::Insert(insert) = &planned.query.command
+            && self.is_unfenced
+            && finished.count < insert.rows.len() as u64
+        {
+            return self.run_again(flows);
+        }
+        let (writes, locks) =
+            (std::mem::take(&mut finished.writes), std::mem::take(&mut finished.locks));
+        self.check_snapshot(&writes)?;
+        if finished.looked_for_children && !self.has_tables {
+            if self.run.has_intents {
+                self.discard_run(flows);
+                self.lock_tables(flows);
+                return Ok(());
+            }
+            let applies = split(&planned.tables, (&writes, &locks), Then::Hold, true);
+            let keys = locked_keys(&applies);
+            if !keys.is_empty() && !self.held_keys.as_ref().is_some_and(|it| keys.is_subset(it)) {
+                mark!("a_spanning_statement_looks_for_children_again");
+                self.held_keys = Some(keys);
+                self.apply(applies, Then::Hold, None, flows);
+                return Ok(());
+            }
+        }
+        let bytes = writes.iter().map(RowWrite::size_bytes).sum::<usize>();
+        let is_large = self.query.written_bytes() + bytes > flows.context.node.intents_from_bytes;
+        let then = if is_large || self.run.has_intents { Then::WriteIntents } else { Then::Keep };
+        let applies = split(&planned.tables, (&writes, &locks), then, finished.looked_for_children);
+        if applies.is_empty() {
+            self.finish(finished, flows);
+        } else {
+            self.reserve(&applies, flows)?;
+            self.apply(applies, then, Some(finished), flows);
+        }
+        Ok(())
+    }
+
+    /// Refuses to overwrite a row that is newer than the transaction's snapshot, as a cascade could.
+    fn check_snapshot(&self, writes: &[RowWrite]) -> Result<()> {
+        let storage = self.run.storage.as_ref().filter(|_| self.query.read_ts().is_some());
+        let Some(storage) = storage else { return Ok(()) };
+        let is_newer = |write: &RowWrite| match write.seen {
+            Seen::Version(version) => !storage.sees(&write.table, &write.key, version),
+            Seen::Nothing | Seen::Covered => false,
+        };
+        if writes.iter().any(is_newer) { Err(concurrent_update()) } else { Ok(()) }
+    }
+
+    fn reserve(&mut self, applies: &Map<GroupId, Apply>, flows: &Flows<'_, '_>) -> Result<()> {
+        self.run.writing = flows.context.node.memory.share();
+        self.run.writing.resize(applies.values().map(Apply::size_bytes).sum())
+    }
+
+    fn apply(
+        &mut self,
+        applies: Map<GroupId, Apply>,
+        then: Then,
+        end: Option<Finished>,
+        flows: &mut Flows<'_, '_>,
+    ) {
+        self.stage = Stage::Applying(Applying::start(applies, flows), then, end);
+    }
+
+    fn lock_tables(&mut self, flows: &mut Flows<'_, '_>) {
+        mark!("a_spanning_statement_locks_its_tables");
+        let lock = |group| {
+            let apply = empty(&self.query.planned.tables, group, Then::HoldTables);
+            (group, Apply { needs_locks: true, ..apply })
+        };
+        let applies = groups_of(&self.query).into_iter().map(lock).collect();
+        self.apply(applies, Then::HoldTables, None, flows);
+    }
+
+    /// All leaders have answered a batch of `Apply` requests.
+    fn applied(
+        &mut self,
+        verdict: Verdict,
+        kept: Vec<(GroupId, Kept)>,
+        flows: &mut Flows<'_, '_>,
+    ) -> Result<()> {
+        let Stage::Applying(_, then, end) = std::mem::replace(&mut self.stage, Stage::Working)
+        else {
+            unreachable!("the caller matched the stage")
+        };
+        self.run.has_intents |= kept.iter().any(|(_, kept)| !kept.intents.is_empty());
+        self.run.kept.extend(kept);
+        match (verdict, then, end) {
+            (Verdict::Changed, ..) if self.query.read_ts().is_some() && !self.is_unfenced => {
+                Err(concurrent_update())
+            }
+            (Verdict::Applied, Then::Keep | Then::WriteIntents, Some(finished)) => {
+                self.finish(finished, flows);
+                Ok(())
+            }
+            (Verdict::Applied, Then::WriteIntents, None) => {
+                self.next_step(flows);
+                Ok(())
+            }
+            (Verdict::Applied, Then::HoldTables, _) => {
+                self.has_tables = true;
+                self.first_flows.1 = flows.next_flow();
+                self.run_again(flows)
+            }
+            (Verdict::Applied, ..) => self.run_again(flows),
+            (Verdict::Skipped, ..) => {
+                // Others take rows from the same queue: what it has locked must not stay locked.
+                self.held_keys = None;
+                flows.undo(self.first_flows.1);
+                self.run_again(flows)
+            }
+            (Verdict::Changed | Verdict::Busy, ..) => {
+                mark!("a_row_changed_under_a_spanning_statement");
+                self.held_keys = None;
+                self.repeats += 1;
+                if self.repeats > REPEATS_MAX {
+                    let detail = format!("The statement was repeated {REPEATS_MAX} times.");
+                    return Err(concurrent_update().with_detail(detail));
+                }
+                if self.run.has_intents && self.undone >= UNDONE_MAX && !self.has_tables {
+                    self.discard_run(flows);
+                    self.lock_tables(flows);
+                    return Ok(());
+                }
+                self.run_again(flows)
+            }
+        }
+    }
+
+    fn run_again(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
+        flows.context.node.repeats += 1;
+        self.is_unfenced = false;
+        self.discard_run(flows);
+        self.begin_run(flows)
+    }
+
+    /// Forgets a run's rows. Its locks stay, unless it has written intents.
+    fn discard_run(&mut self, flows: &mut Flows<'_, '_>) {
+        let run = std::mem::take(&mut self.run);
+        if run.has_intents {
+            flows.undo(self.first_flows.1);
+            (self.undone, self.held_keys) = (self.undone + 1, None);
+        }
+        let with_grant = run.kept.into_iter().filter(|(_, kept)| kept.grant.is_some());
+        self.grants.extend(with_grant.map(|(group, Kept { grant, .. })| {
+            let (writes, intents) = (Vec::new(), Vec::new());
+            (group, Kept { count: 0, read_ts: Timestamp::MIN, writes, grant, intents })
+        }));
+    }
+
+    /// The run is final: returns the values of sequences that it has not used, then ends.
+    fn finish(&mut self, mut finished: Finished, flows: &mut Flows<'_, '_>) {
+        let mut unused = std::mem::take(&mut finished.unused);
+        unused.retain(|values| values.left > 0);
+        if unused.is_empty() {
+            return self.end(finished, flows);
+        }
+        flows.send(GroupId::ROWS, Work::Shard(ShardWork::Draw(Vec::new(), unused)));
+        self.stage = Stage::Returning(finished);
+    }
+
+    fn end(&mut self, finished: Finished, flows: &mut Flows<'_, '_>) {
+        let run = std::mem::take(&mut self.run);
+        if let Some(gather) = &run.gather {
+            gather.finish(flows.job.owner);
+        }
+        for rows in run.held {
+            flows.tell(News::Rows(rows));
+        }
+        if !finished.news.is_empty() {
+            flows.tell(News::Sequences(finished.news));
+        }
+        let mut kept = std::mem::take(&mut self.grants);
+        kept.extend(run.kept);
+        flows.end(match self.query.caller.transaction {
+            Some(_) => News::Spanned(Box::new(Spanned { count: finished.count, kept })),
+            None => News::Finished(finished.count, Timestamp::MIN),
+        });
+    }
+}
+
+/// Whether leaders compare everything that a statement rests on, so that it needs no snapshot.
+fn is_plain_insert(query: &Query) -> bool {
+    let bound = &query.planned.query;
+    let Command::Insert(insert) = &bound.command else { return false };
+    let has_conflict_clause = insert.skip_conflicts || insert.update.is_some();
+    let reads_rows = !bound.from.is_empty() || !bound.with.is_empty() || bound.is_nested();
+    let needs_snapshot = has_conflict_clause && query.read_ts().is_some();
+    // A session's advisory locks are checked by a fence.
+    !reads_rows && !needs_snapshot && bound.analysis.is_none() && query.caller.held.is_none()
+}

@@ -1,0 +1,283 @@
+//! The executor's view of several groups at one timestamp: local replicas, and remote shards.
+//!
+//! A key names its shard, so a lookup reads one replica. A scan merges the shards in key order,
+//! unless its bounds confine it to one.
+
+use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Timestamp};
+use phantom_runtime::{Runtime, Steps};
+use phantom_sql::bound::LockStrength;
+use phantom_sql::catalog::Table;
+use phantom_sql::execute::{
+    Fetch, KeySpan, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch,
+};
+
+use super::remote::{Fetcher, RemoteStorage};
+use crate::leader::GroupStorage;
+
+/// The rows of one set.
+pub enum SetStorage {
+    /// Read from this node's replica.
+    Local(Arc<GroupStorage>),
+    /// Fetched from the leader.
+    Remote(RemoteStorage),
+}
+
+impl SetStorage {
+    fn rows(&self) -> &dyn Storage {
+        match self {
+            Self::Local(local) => &**local,
+            Self::Remote(remote) => remote,
+        }
+    }
+}
+
+/// The rows of several sets, as one transaction sees them.
+pub struct ShardedStorage {
+    sets: Map<u32, SetStorage>,
+    /// See `Storage::newest`.
+    newest: Option<Box<Self>>,
+    /// Present if any set is remote.
+    fetcher: Option<Arc<Fetcher>>,
+}
+
+impl ShardedStorage {
+    /// Joins the storages of sets. `newest` has the newest rows of all of them, or of none.
+    pub fn new(
+        sets: Map<u32, SetStorage>,
+        newest: Map<u32, SetStorage>,
+        fetcher: Option<Arc<Fetcher>>,
+    ) -> Self {
+        let newest = (!newest.is_empty()).then(|| Box::new(Self::new(newest, Map::new(), None)));
+        Self { sets, newest, fetcher }
+    }
+
+    /// The same rows for another reader that runs at the same time. Remote reads serve one at a time.
+    pub fn fork(self: &Arc<Self>) -> Arc<Self> {
+        let Some(fetcher) = self.fetcher.as_deref().map(Fetcher::fork) else {
+            return Arc::clone(self);
+        };
+        let fork = |(set, storage): (&u32, &SetStorage)| match storage {
+            SetStorage::Local(local) => (*set, SetStorage::Local(Arc::clone(local))),
+            SetStorage::Remote(remote) => (*set, SetStorage::Remote(remote.fork(&fetcher))),
+        };
+        Arc::new(Self::new(self.sets.iter().map(fork).collect(), Map::new(), Some(fetcher)))
+    }
+
+    /// Gives the SQL workers steps that read this storage. They may pause for remote shards.
+    pub fn submit(&self, runtime: &Runtime, steps: Steps) {
+        runtime.submit_turns(match &self.fetcher {
+            Some(fetcher) => fetcher.suspendable(steps),
+            None => steps,
+        });
+    }
+
+    /// Whether a constraint check has found a row that the snapshot does not see.
+    pub fn has_met_newer_row(&self) -> bool {
+        let mut newest = self.newest.iter().flat_map(|newest| newest.sets.values());
+        newest.any(|storage| match storage {
+            SetStorage::Local(local) => local.has_returned_newer_row(),
+            SetStorage::Remote(remote) => remote.has_returned_newer_row(),
+        })
+    }
+
+    /// Whether the snapshot, or the transaction itself, has this version of a row.
+    pub fn sees(&self, table: &Table, key: &[u8], version: Timestamp) -> bool {
+        self.sets.get(&table.set_of(key)).is_some_and(|storage| match storage {
+            SetStorage::Local(local) => local.sees(version),
+            SetStorage::Remote(remote) => remote.sees(version),
+        })
+    }
+
+    /// The rows of one set.
+    pub(super) fn of_set(&self, table: &Table, set: u32) -> Result<&dyn Storage> {
+        let unfenced = || Error::internal(format!("set {set} of {} is not fenced", table.name));
+        self.sets.get(&set).map(SetStorage::rows).ok_or_else(unfenced)
+    }
+
+    fn of_key(&self, table: &Table, key: &[u8]) -> Result<&dyn Storage> {
+        self.of_set(table, table.set_of(key))
+    }
+
+    fn merge(
+        &self,
+        table: &Table,
+        (start, end): KeySpan<'_>,
+        is_backward: bool,
+    ) -> Result<Box<dyn RowSource>> {
+        let open = |set| match self.of_set(table, set)? {
+            storage if is_backward => storage.scan_back(table, start, end),
+            storage => storage.scan(table, start, end),
+        };
+        let sets = table.sets_of_span(start, end);
+        if sets.len() == 1 {
+            return open(sets.start);
+        }
+        let mut heads = BinaryHeap::with_capacity(sets.len());
+        // All are opened before the first is read, so that remote shards answer side by side.
+        let sets = sets.filter(|set| table.reads_set(*set));
+        for source in sets.map(open).collect::<Result<Vec<_>>>()? {
+            let (key, bytes, version) = (Vec::new(), Vec::new(), Timestamp::MIN);
+            let mut head = Box::new(Head { source, is_backward, key, bytes, version });
+            if head.advance()? {
+                heads.push(head);
+            }
+        }
+        Ok(Box::new(Merge { heads, has_begun: false }))
+    }
+}
+
+impl Storage for ShardedStorage {
+    fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
+        self.of_key(table, key)?.get(table, key)
+    }
+
+    fn newest(&self) -> Option<&dyn Storage> {
+        self.newest.as_deref().map(|newest| newest as &dyn Storage)
+    }
+
+    fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
+        self.of_key(table, key)?.get_cached(table, key)
+    }
+
+    fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
+        self.of_key(table, key).is_ok_and(|storage| storage.is_taken(table, key, strength))
+    }
+
+    fn is_as_new_as(&self, table: &Table) -> Result<bool> {
+        // One commit changes the schema keys of all shards.
+        self.of_set(table, table.sets().start)?.is_as_new_as(table)
+    }
+
+    fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
+        let mut keys = Vec::new();
+        for set in table.sets() {
+            keys.extend(self.sets.get(&set)?.rows().written(table)?);
+        }
+        keys.sort_unstable();
+        Some(keys)
+    }
+
+    fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        let mut by_set: Map<u32, Vec<Vec<u8>>> = Map::new();
+        for key in search.among.unwrap_or_default() {
+            by_set.entry(table.set_of(key)).or_default().push(key.clone());
+        }
+        let mut all = Neighbours::default();
+        for set in table.read_sets() {
+            let among = search.among.map(|_| by_set.get(&set).map_or(&[][..], Vec::as_slice));
+            all.merge(
+                self.sets.get(&set)?.rows().nearest(table, VectorSearch { among, ..search })?,
+                search.count,
+            );
+        }
+        Some(all)
+    }
+
+    fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
+        self.of_key(table, key)?.before(table, key)
+    }
+
+    fn is_own(&self, version: Timestamp) -> bool {
+        // Another group's intents may have the same timestamp. That costs one needless check of a
+        // deferred constraint.
+        self.sets.values().any(|storage| storage.rows().is_own(version))
+    }
+
+    fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {
+        let sets = table.sets_of_span(span.0, span.1);
+        sets.map(|set| self.of_set(table, set)?.size_bytes(table, span)).sum()
+    }
+
+    fn keys_between(
+        &self,
+        table: &Table,
+        span: KeySpan<'_>,
+        pieces: usize,
+    ) -> Result<Vec<Vec<u8>>> {
+        // Each shard is a sample of the whole key range.
+        let first = table.sets_of_span(span.0, span.1).start;
+        self.of_set(table, first)?.keys_between(table, span, pieces)
+    }
+
+    fn scan(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.merge(table, (start, end), false)
+    }
+
+    fn scan_back(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.merge(table, (start, end), true)
+    }
+}
+
+/// A shard's scan with a copy of its current row. The head that comes first is the greatest.
+struct Head {
+    source: Box<dyn RowSource>,
+    is_backward: bool,
+    key: Vec<u8>,
+    bytes: Vec<u8>,
+    version: Timestamp,
+}
+
+impl Head {
+    /// Moves to the next row; false at the end.
+    fn advance(&mut self) -> Result<bool> {
+        let Some(row) = self.source.next()? else { return Ok(false) };
+        row.key.clone_into(&mut self.key);
+        row.bytes.clone_into(&mut self.bytes);
+        self.version = row.version;
+        Ok(true)
+    }
+}
+
+impl Ord for Head {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        if self.is_backward { self.key.cmp(&other.key) } else { other.key.cmp(&self.key) }
+    }
+}
+
+impl PartialOrd for Head {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Head {
+    fn eq(&self, other: &Self) -> bool {
+        self.key == other.key
+    }
+}
+
+impl Eq for Head {}
+
+/// The rows of several shards in key order.
+struct Merge {
+    heads: BinaryHeap<Box<Head>>,
+    /// Whether the first head's row has been returned.
+    has_begun: bool,
+}
+
+impl RowSource for Merge {
+    fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
+        if std::mem::replace(&mut self.has_begun, true)
+            && let Some(mut first) = self.heads.peek_mut()
+            && !first.advance()?
+        {
+            PeekMut::pop(first);
+        }
+        let first = self.heads.peek();
+        Ok(first.map(|it| ScannedRow { key: &it.key, bytes: &it.bytes, version: it.version }))
+    }
+}
