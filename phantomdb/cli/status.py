@@ -9,6 +9,7 @@ from dataclasses import asdict
 import click
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.groups import FIRST_SHARD_GROUP
 from phantomdb.base.world import Address
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.client import view
@@ -145,7 +146,7 @@ def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> 
             # A group is named once; its other replicas stand below it.
             (*((group.id, group.leader, group.term) if at == 0 else ("", "", "")), *replica)
             for group in cluster.groups
-            if group.id < view.FIRST_SHARD_GROUP
+            if group.id < FIRST_SHARD_GROUP
             for at, replica in enumerate((r.node, r.applied, r.lag) for r in group.replicas)
         ],
     )

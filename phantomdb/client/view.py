@@ -10,12 +10,11 @@ import json
 from dataclasses import dataclass, field, replace
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.groups import FIRST_SHARD_GROUP
 from phantomdb.base.world import Address
 
 #: The most that is read of a response. A thousand groups need a tenth of this.
 ANSWER_BYTES_MAX = 4 << 20
-#: Groups 1 and 2 hold the system rows and the local tables.
-FIRST_SHARD_GROUP = 3
 
 
 class Unreachable(PhantomError, sqlstate="08001"):

@@ -6,10 +6,11 @@ from dataclasses import asdict
 import click
 
 from phantomdb.base.errors import Refused
+from phantomdb.base.groups import FIRST_SHARD_GROUP
 from phantomdb.cli.operate.rebalance import NO_WAIT, admins_of, follow
 from phantomdb.cli.operate.remote import YES, Remote, remote
 from phantomdb.client.admin import Absent
-from phantomdb.client.view import FIRST_SHARD_GROUP, ClusterView, Member
+from phantomdb.client.view import ClusterView, Member
 
 _COLUMNS = ("name", "role", "state", "version", "api_url", "leads", "lag", "lag_ms")
 

@@ -1,12 +1,9 @@
-"""The groups, relations and keys of the system rows that the control plane writes.
+"""The relations and keys of the system rows that the control plane writes.
 
 A relation's ID packs its colocation set and its number into 64 bits. A key is a list of integers
 and strings, which the core encodes like key columns. Only the core writes table descriptors.
 """
 
-#: The group of nodes and counters, and the first group of rows.
-SYSTEM_GROUP = 1
-ROWS_GROUP = 2
 #: The colocation set of users' tables, which is in `ROWS_GROUP`.
 FIRST_SET = 1
 #: The first set that holds a shard. Set `n` is Raft group `n + 1`.

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from phantomdb.base.errors import Conflict, Corrupted
-from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.core import Node
 from phantomdb.core.rows import RowSpan, RowWrite
 

@@ -17,8 +17,9 @@ import cbor2
 import trio
 
 from phantomdb.base.errors import Conflict, Refused
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.world import Address
-from phantomdb.control.catalog.keys import NODE_LIST, NODES, SYSTEM_GROUP, Key
+from phantomdb.control.catalog.keys import NODE_LIST, NODES, Key
 from phantomdb.control.cluster.formation import Self
 from phantomdb.control.cluster.nodes import NodeEntry, NodeList, NodeState
 from phantomdb.core import FEATURES, Node, messages

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 import trio
 
 from phantomdb.base.errors import PhantomError
-from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.cluster.availability.absences import Absences
 from phantomdb.core import Node
 from phantomdb.core.node import TemporarySchema

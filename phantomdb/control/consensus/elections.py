@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 import trio
 
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.settings import Network
 from phantomdb.base.world import World
 
@@ -23,8 +24,6 @@ WAVE_STEP_S = 0.1
 #: The extra delay of a node that is stopping or has a full or stalled disk, in lease promises. It
 #: exceeds an election timeout plus all ranks, so such a node leads only if no other can.
 UNFIT_DELAY_SUPPORTS = 3.0
-#: The primary leads the groups up to this number.
-_PRIMARY_GROUPS = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +42,7 @@ def succession(group: int, voters: Sequence[int]) -> list[int]:
     primary leads both.
     """
     order = sorted(voters)
-    turn, at = divmod(1 if group <= _PRIMARY_GROUPS else group, len(order))
+    turn, at = divmod(1 if group <= ROWS_GROUP else group, len(order))
     others = order[at + 1 :] + order[:at]
     skip = turn % max(len(others), 1)
     return [order[at], *others[skip:], *others[:skip]]

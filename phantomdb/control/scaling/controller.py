@@ -13,7 +13,8 @@ from datetime import datetime
 import trio
 
 from phantomdb.base.errors import Conflict
-from phantomdb.control.catalog.keys import DECISIONS, SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.cluster.journal import Entry, Journal
 from phantomdb.control.cluster.nodes import NodeState
 from phantomdb.control.scaling.monitor import Monitor

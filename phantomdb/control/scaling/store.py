@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from phantomdb.control.catalog.keys import DECISIONS, SCALING, SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.control.catalog.keys import DECISIONS, SCALING
 from phantomdb.control.cluster.journal import Entry, Journal
 from phantomdb.control.scaling.state import Scaling
 from phantomdb.core import Node

@@ -13,8 +13,9 @@ import cbor2
 import trio
 
 from phantomdb.base.errors import Conflict, NoLeader, Refused, UnknownOutcome
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.distribution.tables import ShardRequest
-from phantomdb.control.catalog.keys import SHARD_RANGES, SYSTEM_GROUP
+from phantomdb.control.catalog.keys import SHARD_RANGES
 from phantomdb.control.sharding import colocation, planner
 from phantomdb.control.sharding.leaders import preferred_leader
 from phantomdb.control.sharding.placement import COPIES, Condition, Hosts, Placement

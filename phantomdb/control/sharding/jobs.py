@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.consensus.members import Actual
 from phantomdb.control.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.control.sharding.planner import Move, Rules, apply, plan

@@ -14,7 +14,7 @@ from math import inf
 
 import trio
 
-from phantomdb.control.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.availability.candidates import Candidate
 from phantomdb.control.consensus.elections import succession
 from phantomdb.control.sharding.placement import Placement

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Self
 
-from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.consensus.elections import succession
 
 #: The default number of copies of a shard, and the number of voters of groups 1 and 2.

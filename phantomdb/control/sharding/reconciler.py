@@ -11,7 +11,7 @@ from contextlib import suppress
 import trio
 
 from phantomdb.base.errors import Refused
-from phantomdb.control.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.reports import actual_of
 from phantomdb.control.sharding.placement import Condition, Hosts
 from phantomdb.control.sharding.steps import Action, Wanted, next_step

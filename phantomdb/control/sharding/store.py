@@ -14,13 +14,8 @@ from typing import Any
 
 import cbor2
 
-from phantomdb.control.catalog.keys import (
-    FIRST_SHARD_SET,
-    PLACEMENTS,
-    REBALANCING,
-    SHARD_RANGES,
-    SYSTEM_GROUP,
-)
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.control.catalog.keys import FIRST_SHARD_SET, PLACEMENTS, REBALANCING, SHARD_RANGES
 from phantomdb.control.sharding.jobs import Job, Progress, Rebalancing, Task
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.control.sharding.planner import Kind, Move, Rules

@@ -12,8 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-#: The group of the catalog and of advisory locks.
-CATALOG_GROUP = 2
+from phantomdb.base.groups import ROWS_GROUP
 
 
 class Origin(StrEnum):
@@ -131,8 +130,8 @@ def _with_replies(state: State, replies: Mapping[int, Reply]) -> State:
 def _next_request(state: State) -> tuple[Action, frozenset[int]]:
     unfinished = state.participants - state.finished
     if state.is_committed:
-        if state.is_strict and CATALOG_GROUP in unfinished:
-            unfinished = frozenset({CATALOG_GROUP})
+        if state.is_strict and ROWS_GROUP in unfinished:
+            unfinished = frozenset({ROWS_GROUP})
         return Action.COMMIT, unfinished - state.waiting
     if state.has_veto:
         return Action.ABORT, unfinished - state.waiting

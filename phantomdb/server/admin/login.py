@@ -21,8 +21,9 @@ from ipaddress import ip_address
 import trio
 
 from phantomdb.base.errors import NoLeader, PhantomError
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.base.world import Address
-from phantomdb.control.catalog.keys import ROWS_GROUP, SYSTEM_GROUP, TOKENS
+from phantomdb.control.catalog.keys import TOKENS
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
 from phantomdb.core.rows import RowSpan

@@ -13,8 +13,9 @@ from dataclasses import asdict, replace
 import trio
 
 from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.settings import Limits
-from phantomdb.control.catalog.keys import HISTORY, SYSTEM_GROUP
+from phantomdb.control.catalog.keys import HISTORY
 from phantomdb.control.cluster.availability.switchover import NoSwitchover, Switchover
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.core.events import HttpRequest

@@ -7,7 +7,8 @@ from functools import partial
 from urllib.parse import parse_qsl
 
 from phantomdb.base.errors import Refused, UsageError
-from phantomdb.control.catalog.keys import AUDIT, DECISIONS, SYSTEM_GROUP, TOKENS
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.control.catalog.keys import AUDIT, DECISIONS, TOKENS
 from phantomdb.control.cluster.journal import PAGE_MAX, Journal
 from phantomdb.core.rows import RowSpan, RowWrite
 from phantomdb.server.admin.calls import Call, Response, Routes, taken

@@ -8,8 +8,9 @@ import json
 from typing import Any
 
 from phantomdb.base.errors import UsageError
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.settings import NodeSettings
-from phantomdb.control.catalog.keys import LINK_REPORTS, SYSTEM_GROUP, Key
+from phantomdb.control.catalog.keys import LINK_REPORTS, Key
 from phantomdb.control.sharding.policy import Survive
 from phantomdb.control.sharding.rebalancing import display
 from phantomdb.core import Node

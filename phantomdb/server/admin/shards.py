@@ -1,7 +1,8 @@
 """`GET /v1/shards`: the shards of all distributed and reference tables, and where they are."""
 
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.descriptors import Table
-from phantomdb.control.catalog.keys import ROWS_GROUP, SHARD_ID_FACTOR
+from phantomdb.control.catalog.keys import SHARD_ID_FACTOR
 from phantomdb.server.admin.calls import Call, Response, Routes
 from phantomdb.server.admin.login import Power
 

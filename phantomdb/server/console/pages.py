@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.cluster.availability.roster import AWAY
 from phantomdb.server.console import charts, queries, rendering, shard_map, surfaces
 from phantomdb.server.console.problems import Advisor, Problem, worst_first

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.world import Address
-from phantomdb.control.catalog.keys import ROWS_GROUP
 from phantomdb.control.cluster.availability.roster import AWAY
 from phantomdb.server.console.formats import counted, duration, size
 

@@ -15,8 +15,8 @@ from dataclasses import astuple, dataclass, replace
 from functools import partial
 
 from phantomdb.base.errors import NoLeader, PhantomError
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.base.world import Address
-from phantomdb.control.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.sharding.rebalancing import display
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core.events import HttpRequest

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Any
 
-from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
 
 COLUMNS = 32
 #: The most rows on a page. Rendering blocks the control plane, so a page is kept to milliseconds.

@@ -9,7 +9,7 @@ from functools import partial
 
 import trio
 
-from phantomdb.control.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.formation import Waiting
 from phantomdb.control.cluster.membership import Membership

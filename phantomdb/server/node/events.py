@@ -6,7 +6,7 @@ Until the node's core is open, there are only those of listeners.
 import logging
 from collections.abc import Callable
 
-from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.cluster.availability.event_history import EventHistory
 from phantomdb.control.cluster.availability.roster import Roster
 from phantomdb.control.cluster.control import Control

@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import datetime
 
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
-from phantomdb.control.catalog.keys import SYSTEM_GROUP
 from phantomdb.control.cluster.availability.candidates import LAG_MS_MAX
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.roster import AWAY, Roster, Seen

@@ -10,7 +10,8 @@ from dataclasses import replace
 import trio
 
 from phantomdb.base.errors import Refused
-from phantomdb.control.catalog.keys import FIRST_SHARD_SET, SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.control.catalog.keys import FIRST_SHARD_SET
 from phantomdb.control.cluster.availability.candidates import Candidate, as_leader
 from phantomdb.control.cluster.availability.roster import Roster
 from phantomdb.control.sharding import leaders

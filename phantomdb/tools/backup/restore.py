@@ -17,6 +17,7 @@ from pathlib import Path
 import cbor2
 
 from phantomdb.base.errors import UsageError
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog import keys
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.core import claim
@@ -75,7 +76,7 @@ def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress:
                     progress(done, total)
             after = piece.end.ts
         ranges = [cbor2.loads(row) for row in new.rows(keys.SHARD_RANGES)]
-        groups = max((first + count for first, count, *_ in ranges), default=keys.ROWS_GROUP)
+        groups = max((first + count for first, count, *_ in ranges), default=ROWS_GROUP)
         now = time.time_ns() // 1_000_000 << COUNTER_BITS
         # History begins after all that the old cluster has issued. Otherwise a feed could resume
         # from one of its marks, and keep rows that this cluster does not have.

@@ -5,8 +5,9 @@ from typing import Any, ClassVar
 import cbor2
 import trio
 
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.world import Address
-from phantomdb.control.catalog.keys import NODE_LIST, NODES, SYSTEM_GROUP
+from phantomdb.control.catalog.keys import NODE_LIST, NODES
 from phantomdb.control.cluster.formation import Self
 from phantomdb.control.cluster.membership import Member, Membership
 from phantomdb.core.rows import Row, RowSpan, RowWrite

@@ -10,16 +10,10 @@ from typing import NamedTuple
 
 import pytest
 
-from phantomdb.control.transactions.coordinator import (
-    CATALOG_GROUP,
-    Action,
-    Origin,
-    Reply,
-    begin,
-    step,
-)
+from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.transactions.coordinator import Action, Origin, Reply, begin, step
 
-GROUPS = (CATALOG_GROUP, CATALOG_GROUP + 1)
+GROUPS = (ROWS_GROUP, ROWS_GROUP + 1)
 PREPARE = "prepare"
 #: The slot of the client's coordinator; the others recover.
 CLIENT = 0
@@ -76,7 +70,7 @@ def check(world, state, action, targets):
             assert min(world.parts) >= COMMITTED
     elif action is Action.COMMIT:
         assert is_committed
-        if state.is_strict and targets != (CATALOG_GROUP,):
+        if state.is_strict and targets != (ROWS_GROUP,):
             assert world.parts[0] >= COMMITTED
     elif action is Action.FORGET:
         assert min(world.parts) >= COMMITTED

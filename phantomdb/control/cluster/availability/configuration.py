@@ -5,7 +5,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields
 
 from phantomdb.base.errors import UsageError
-from phantomdb.control.catalog.keys import CONFIGURATION, SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.control.catalog.keys import CONFIGURATION
 from phantomdb.core import Node
 from phantomdb.core.profile import check_setting
 from phantomdb.core.rows import RowSpan, RowWrite

@@ -10,7 +10,8 @@ from collections import deque
 
 import trio
 
-from phantomdb.control.catalog.keys import DECISIONS, HISTORY, SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.control.catalog.keys import DECISIONS, HISTORY
 from phantomdb.control.cluster.availability.roster import Roster
 from phantomdb.control.cluster.journal import Entry, Journal
 from phantomdb.core import Node

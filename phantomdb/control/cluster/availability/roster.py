@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 import trio
 
-from phantomdb.control.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.availability.absences import Absences
 from phantomdb.control.cluster.availability.lag import LagMeter
 from phantomdb.control.cluster.disks import Disks, is_stalled

@@ -14,7 +14,8 @@ from datetime import datetime
 import trio
 
 from phantomdb.base.errors import NoLeader, Refused, UnknownOutcome
-from phantomdb.control.catalog.keys import DECISIONS, ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.cluster.availability.candidates import Choice, choose
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.roster import Roster, Seen

@@ -9,11 +9,11 @@ from collections.abc import Sequence
 import trio
 
 from phantomdb.base.errors import Conflict
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.keys import (
     COUNTERS,
     FIRST_USER_OID,
     OID_COUNTER,
-    SYSTEM_GROUP,
     Key,
     number_value,
     value_number,

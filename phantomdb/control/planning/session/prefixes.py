@@ -12,7 +12,7 @@ from itertools import count
 import trio
 
 from phantomdb.base.errors import PhantomError, Remark
-from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.core import Node, messages
 from phantomdb.core.messages.catalog import CatalogApplied, CatalogMessage, CatalogWanted
 

@@ -13,7 +13,7 @@ from dataclasses import replace
 import trio
 
 from phantomdb.base.errors import Conflict
-from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.cluster.journal import Entry
 from phantomdb.control.cluster.nodes import NodeState
 from phantomdb.control.sharding import jobs

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from phantomdb.control.catalog.keys import ROWS_GROUP
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.sharding.jobs import ClusterState, Job, Progress
 from phantomdb.control.sharding.placement import Condition
 from phantomdb.control.sharding.planner import Move, apply

@@ -15,10 +15,11 @@ from dataclasses import dataclass, replace
 import trio
 
 from phantomdb.base.errors import Conflict, PhantomError, Refused, Remark, UsageError
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.base.world import Address
 from phantomdb.control.catalog.decisions import SUCCESS, WARNING
 from phantomdb.control.catalog.descriptors import Table
-from phantomdb.control.catalog.keys import AUDIT, ROWS_GROUP, SHARD_ID_FACTOR, SYSTEM_GROUP
+from phantomdb.control.catalog.keys import AUDIT, SHARD_ID_FACTOR
 from phantomdb.control.cluster.availability.configuration import check_parameters
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.control.sharding.jobs import ClusterState, Progress

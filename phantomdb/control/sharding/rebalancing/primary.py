@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import trio
 
-from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.cluster.availability.switchover import NoSwitchover, Switcher, Switchover
 from phantomdb.control.sharding.leaders import Backoff
 from phantomdb.control.sharding.rebalancing.survey import Survey

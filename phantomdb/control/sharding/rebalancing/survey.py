@@ -9,7 +9,8 @@ from functools import lru_cache
 
 import trio
 
-from phantomdb.control.catalog.keys import DECISIONS, ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.journal import Journal

@@ -11,8 +11,9 @@ from dataclasses import dataclass
 import cbor2
 
 from phantomdb.base.errors import by_sqlstate
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.descriptors import TABLE, Table
-from phantomdb.control.catalog.keys import FORMER_TABLES, ROWS_GROUP, TABLES
+from phantomdb.control.catalog.keys import FORMER_TABLES, TABLES
 from phantomdb.core import Node
 from phantomdb.core.changes import Changes, KeyRange
 

@@ -10,7 +10,8 @@ import struct
 from typing import Any
 
 from phantomdb.base.errors import LimitExceeded, UsageError
-from phantomdb.control.catalog.keys import HOLDS, ROWS_GROUP
+from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.catalog.keys import HOLDS
 from phantomdb.core import Node
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.server.admin.calls import Call, Response, taken

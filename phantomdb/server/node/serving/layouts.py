@@ -2,7 +2,7 @@
 
 import math
 
-from phantomdb.control.catalog.keys import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.availability.roster import Roster
 from phantomdb.control.cluster.reports import REPORT_S
 from phantomdb.control.sharding.rebalancing.survey import Survey

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.descriptors import Table
-from phantomdb.control.catalog.keys import ROWS_GROUP
 from phantomdb.core import Node
 from phantomdb.core.search import Mapping
 from phantomdb.core.search.routing import shard_of_text

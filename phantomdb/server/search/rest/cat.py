@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 
-from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.server.search import health, values
 from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.rest import cluster

@@ -7,7 +7,7 @@ from importlib.metadata import version
 import trio
 
 from phantomdb.base.budget import REQUEST_S
-from phantomdb.control.catalog.keys import SYSTEM_GROUP
+from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.server.search import health, values
 from phantomdb.server.search.errors import SearchError, illegal
 from phantomdb.server.search.query.request import TIMEOUT_MAX_S

@@ -9,12 +9,13 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TypedDict
 
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.world import Clock
 from phantomdb.client import view
 from phantomdb.database import Database
 from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.orders import saga
-from phantomdb.tools.demo.trouble import LOOK_S, RECOVER_S, ROWS_GROUP, NoRecovery
+from phantomdb.tools.demo.trouble import LOOK_S, RECOVER_S, NoRecovery
 from phantomdb.tools.processes import Cluster, Deadline
 
 ORDERS = 200

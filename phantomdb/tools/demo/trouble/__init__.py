@@ -21,6 +21,7 @@ from itertools import pairwise
 import psycopg
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.world import Clock
 from phantomdb.client import view
 from phantomdb.tools.demo.check import Checks
@@ -30,8 +31,6 @@ from phantomdb.tools.demo.sessions import Connection, Outcome, connect, explain,
 from phantomdb.tools.demo.trouble import transfers
 from phantomdb.tools.processes import Cluster, Deadline, NodeProcess
 
-#: The group that holds the catalog, and the rows of local and reference tables.
-ROWS_GROUP = 2
 #: Acknowledged transfers before the kill, and after it.
 WRITES = 100
 #: How long the cluster may take to acknowledge again; then the demo gives up on it.
