@@ -13,6 +13,7 @@ from math import gcd
 from typing import Any
 
 from phantomdb.base.errors import Refused
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
 
@@ -243,6 +244,6 @@ def _definition(table: Table) -> set[str]:
     return {f"the name {table.name}", f"the key ({', '.join(table.key)})", *columns, *table.rules}
 
 
-def quoted(names: Sequence[str]) -> str:
+def column_list(names: Sequence[str]) -> str:
     """Return a list of column names for SQL."""
-    return ", ".join('"' + name.replace('"', '""') + '"' for name in names)
+    return ", ".join(map(quote_identifier, names))

@@ -3,9 +3,10 @@
 import json
 from collections.abc import Sequence
 
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
-from phantomdb.regions.tables import Table, quoted
+from phantomdb.regions.tables import Table, column_list
 
 
 def lock(sql: Session, table: Table, keys: Sequence[Encoded]) -> dict[Encoded, Encoded]:
@@ -13,7 +14,7 @@ def lock(sql: Session, table: Table, keys: Sequence[Encoded]) -> dict[Encoded, E
     if not keys:
         return {}
     condition, parameters = _matching(table, keys)
-    query = f"SELECT {quoted(table.names)} FROM {table.name} t WHERE {condition} FOR UPDATE"
+    query = f"SELECT {column_list(table.names)} FROM {table.name} t WHERE {condition} FOR UPDATE"
     places = [table.names.index(name) for name in table.key]
     rows = sql.texts(query, *parameters)
     return {json.dumps([row[at] for at in places]): json.dumps(row) for row in rows}
@@ -22,7 +23,7 @@ def lock(sql: Session, table: Table, keys: Sequence[Encoded]) -> dict[Encoded, E
 def insert(sql: Session, table: Table, rows: Sequence[Encoded]) -> None:
     """Insert rows. COPY may set an identity column."""
     if rows:
-        sql.copy(f"{table.name} ({quoted(table.names)})", map(json.loads, rows))
+        sql.copy(f"{table.name} ({column_list(table.names)})", map(json.loads, rows))
 
 
 def can_update(table: Table, old: Encoded, new: Encoded) -> bool:
@@ -43,8 +44,8 @@ def update(sql: Session, table: Table, rows: Sequence[tuple[Encoded, Encoded]]) 
     arrays = ", ".join(f"${len(keys) + at + 1}::text[]" for at in range(len(values)))
     aliases = ", ".join(f"c{at}" for at in range(len(values)))
     new = {it.name: f"u.c{at}::{it.unbounded_type}" for at, it in enumerate(table.stored)}
-    assignments = ", ".join(f"{quoted([name])} = {new[name]}" for name in table.assignable)
-    join = " AND ".join(f"t.{quoted([name])} = {new[name]}" for name in table.key)
+    assignments = ", ".join(f"{quote_identifier(name)} = {new[name]}" for name in table.assignable)
+    join = " AND ".join(f"t.{quote_identifier(name)} = {new[name]}" for name in table.key)
     sql.run(
         f"UPDATE {table.name} t SET {assignments} FROM unnest({arrays}) u({aliases})"
         f" WHERE {join} AND {condition}",
@@ -64,7 +65,7 @@ def _matching(table: Table, keys: Sequence[Encoded]) -> tuple[str, list[list[str
     """Return a condition for the rows of `t` with these keys, and its parameters."""
     types = {it.name: it.type for it in table.columns}
     columns = [list(it) for it in zip(*map(json.loads, keys), strict=True)]
-    names = ", ".join(f"t.{quoted([name])}" for name in table.key)
+    names = ", ".join(f"t.{quote_identifier(name)}" for name in table.key)
     if len(table.key) == 1:
         return f"{names} = ANY($1::text[]::{types[table.key[0]]}[])", columns
     places = range(1, len(table.key) + 1)

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.control.cluster.availability.roster import AWAY
 from phantomdb.server.console import charts, queries, rendering, shard_map, surfaces
 from phantomdb.server.console.problems import Advisor, Problem, worst_first
@@ -135,9 +136,9 @@ async def _balancing(sources: Sources, _: Advisor) -> Json:
 
 async def _sagas(sources: Sources, advisor: Advisor) -> Json:
     choice, sagas = await _in_database(sources, queries.sagas)
-    role = sources.role.replace('"', '""')
-    grant = f'GRANT USAGE ON SCHEMA phantom_saga TO "{role}"; '
-    grant += f'GRANT SELECT ON phantom_saga.saga TO "{role}"'
+    role = quote_identifier(sources.role)
+    grant = f"GRANT USAGE ON SCHEMA phantom_saga TO {role}; "
+    grant += f"GRANT SELECT ON phantom_saga.saga TO {role}"
     return choice | {
         "sagas": sagas,
         "grant": advisor.psql(grant, choice["database"]),

@@ -16,6 +16,7 @@ from functools import partial
 
 from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.world import Address
 from phantomdb.control.sharding.rebalancing import display
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -123,8 +124,8 @@ class Console:
             check_host(request, Address.parse(own.admin).host if own.admin else "")
         caller = await log_in(services.node, request, guesses, needs_quorum=False)
         if caller.power < Power.MONITOR:
-            role, wanted = caller.role.replace('"', '""'), Power.MONITOR.role
-            hint = f'As a superuser, run `GRANT {wanted} TO "{role}"`; create that role if needed.'
+            role, wanted = quote_identifier(caller.role), Power.MONITOR.role
+            hint = f"As a superuser, run `GRANT {wanted} TO {role}`; create that role if needed."
             raise NotAllowed(f'role "{caller.role}" is not a member of {wanted}', hint=hint)
         await self._facts.refresh_stats()
         call = Call(request, caller, services)

@@ -11,11 +11,12 @@ from typing import TypeAlias, cast
 
 from phantomdb.base.budget import charge
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.server.redis.commands.arguments import check_values, integer
 from phantomdb.server.redis.commands.strings import parse_options
 from phantomdb.server.redis.commands.table import Args, wrong_arity
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, from_sql, shown
-from phantomdb.server.redis.store.bindings import as_text, quoted, select_json, table_of
+from phantomdb.server.redis.store.bindings import as_text, select_json, table_of
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.transaction import Access, Restart, is_own_fault
 
@@ -39,7 +40,7 @@ class Row:
         self._transaction = db.transaction
         self._binding, self._key = db.store.bindings.row_of(key)
         self._table = table_of(self._binding)
-        self._key_column = quoted(self._binding.key_column)
+        self._key_column = quote_identifier(self._binding.key_column)
         self._where = f"WHERE {self._key_column} = $1"
         self._types = dict(self._binding.columns)
 
@@ -50,7 +51,7 @@ class Row:
 
     async def as_hash(self) -> dict[bytes, bytes]:
         """Return the columns that are not NULL."""
-        texts = ", ".join(f"{quoted(name)}::text" for name in self._types)
+        texts = ", ".join(f"{quote_identifier(name)}::text" for name in self._types)
         row = await self._read(f"SELECT {texts} FROM {self._table} {self._where}")
         found = zip(self._types, row, strict=False)
         return {name.encode(): text.encode() for name, text in found if text is not None}
@@ -62,7 +63,7 @@ class Row:
         values = dict(values)
         if self._key is None or values.pop(self._binding.key_column, self._key) != self._key:
             raise ReplyError(f'ERR column "{self._binding.key_column}" must match the key')
-        columns = list(map(quoted, values))
+        columns = list(map(quote_identifier, values))
         numbered = [f"${number}" for number in range(2, 2 + len(values))]
         assignments = ", ".join(map(" = ".join, zip(columns, numbered, strict=True)))
         # An upsert alone would need every NOT NULL column, even for an existing row.
@@ -90,7 +91,7 @@ class Row:
             raise ReplyError(f'ERR column "{column}" must match the key')
         if self._types[column] not in ("smallint", "integer", "bigint", "int2", "int4", "int8"):
             raise ReplyError("ERR hash value is not an integer")
-        name = quoted(column)
+        name = quote_identifier(column)
         text = (
             f"UPDATE {self._table} SET {name} = coalesce({name}, 0) + $2::int8 "
             f"{self._where} RETURNING {name}::text"

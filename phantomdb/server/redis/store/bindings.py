@@ -14,6 +14,7 @@ from collections.abc import Sequence
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.core.resp import Binding
 from phantomdb.server.redis.store.entry import Entry
 from phantomdb.server.redis.store.sessions import Pool, integer_rows
@@ -23,14 +24,9 @@ FILL_S = 10.0
 MISSES_MAX = 200_000
 
 
-def quoted(name: str) -> str:
-    """Return a name as a SQL identifier."""
-    return '"' + name.replace('"', '""') + '"'
-
-
 def table_of(binding: Binding) -> str:
     """Return a table's name in SQL."""
-    return f"{quoted(binding.schema)}.{quoted(binding.name)}"
+    return quote_identifier(binding.schema, binding.name)
 
 
 def select_json(binding: Binding) -> str:
@@ -40,7 +36,7 @@ def select_json(binding: Binding) -> str:
         alias += "r"
     return (
         f"SELECT row_to_json({alias}) FROM {table_of(binding)} AS {alias} "
-        f"WHERE {quoted(binding.key_column)} = $1"
+        f"WHERE {quote_identifier(binding.key_column)} = $1"
     )
 
 
@@ -138,7 +134,7 @@ class Bindings:
         binding, primary_key = self.row_of(key)
         text = (
             f"SELECT phantom.row_version() FROM {table_of(binding)} "
-            f"WHERE {quoted(binding.key_column)} = $1"
+            f"WHERE {quote_identifier(binding.key_column)} = $1"
         )
         try:
             rows = integer_rows(await self._pool.query(text, primary_key))

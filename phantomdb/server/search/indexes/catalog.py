@@ -13,6 +13,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.core import Node
 from phantomdb.core.search import Mapping
@@ -30,10 +31,9 @@ _DATABASE = "postgres"
 _BARRIER_S = 1.0
 
 
-def quoted(name: str) -> str:
+def table_name(name: str) -> str:
     """Return the SQL name of an index's table."""
-    escaped = name.replace('"', '""')
-    return f'{SCHEMA}."{escaped}"'
+    return f"{SCHEMA}.{quote_identifier(name)}"
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -50,7 +50,7 @@ class Index:
     @property
     def table(self) -> str:
         """The SQL name of its table."""
-        return quoted(self.name)
+        return table_name(self.name)
 
     def shard_of(self, document_id: str) -> int:
         """Return the number of the shard that holds a document."""
@@ -119,7 +119,7 @@ def _read(encoded: bytes) -> Index | None:
     try:
         definition, checker = Definition(values.loads(text)), Mapping(text)
     except (SearchError, LookupError, TypeError, ValueError, AttributeError) as error:
-        logger.warning("table %s has an invalid search mapping: %r", quoted(table.name), error)
+        logger.warning("table %s has an invalid search mapping: %r", table_name(table.name), error)
         return None
     groups = range(sharding.first_set + 1, sharding.first_set + 1 + sharding.count)
     return Index(table.name, table.oid, table.version, groups, definition, checker)

@@ -5,10 +5,11 @@ from collections.abc import Callable, Iterator
 import trio
 
 from phantomdb.base.errors import Conflict, PhantomError
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.world import Random
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal
-from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, quoted
+from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, CONFLICTS, SUPERUSER, Sessions
 from phantomdb.server.search.values import Json
@@ -84,7 +85,7 @@ class Lifecycle:
         check_name(name)
         definition = Definition.empty(_DEFAULTS | settings).with_mappings(mappings)
         shards, replicas = (int(definition.settings[it]) for it in _DEFAULTS)
-        table, key = quoted(name), quoted(f"_{name}").removeprefix(f"{SCHEMA}.")
+        table, key = table_name(name), quote_identifier(f"_{name}")
         texts = [
             "BEGIN",
             # A Raft group with an even number of voters survives no more than a smaller one.
