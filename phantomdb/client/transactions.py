@@ -20,6 +20,14 @@ from psycopg.rows import TupleRow, tuple_row
 from psycopg.sql import SQL, Composed
 from psycopg_pool import PoolTimeout
 
+from phantomdb.base.retries import (
+    CONFLICT,
+    CONNECTION_FAILED,
+    NO_LEADER,
+    SERVER_FAULT,
+    UNKNOWN_OUTCOME,
+    backoff,
+)
 from phantomdb.client import dsn as dsns
 from phantomdb.client.errors import DeadlineExceeded, OutcomeUnknown, describe
 from phantomdb.client.pool import Connection, Pool
@@ -38,10 +46,10 @@ TOKEN_LATEST = 2**63 - 1
 
 _ISOLATIONS = ("read committed", "repeatable read", "serializable")
 _ALREADY_COMMITTED = "PH010"
-#: Serialization failure, deadlock, and a lost leader's unknown outcome.
-_CONFLICTS = ("40001", "40P01", "40003")
-#: Prefixes of the codes after which a COMMIT may still have happened.
-_UNCERTAIN = ("40003", "08", "58", "XX")
+#: Errors after which the function is called again. Before COMMIT, an unknown outcome is a rollback.
+_RETRIED = CONFLICT | UNKNOWN_OUTCOME
+#: Errors after which a COMMIT may still have happened.
+_UNCERTAIN = UNKNOWN_OUTCOME | CONNECTION_FAILED | SERVER_FAULT
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +173,7 @@ class Call(Generic[T]):
 
     def run(self) -> Receipt[T]:
         """Make attempts until one commits, fails for good, or the deadline passes."""
-        backoff_s = BACKOFF_FIRST_S
+        pauses = backoff(random, BACKOFF_FIRST_S, BACKOFF_MAX_S)
         cause: Exception | None = None
         while time.monotonic() < self._deadline:
             try:
@@ -181,8 +189,7 @@ class Call(Generic[T]):
             cause = ended
             if self._in_doubt and not self._may_repeat:
                 break
-            time.sleep(max(0, min(random.uniform(0, backoff_s), self._deadline - time.monotonic())))
-            backoff_s = min(2 * backoff_s, BACKOFF_MAX_S)
+            time.sleep(max(0, min(next(pauses), self._deadline - time.monotonic())))
         if self._is_in_doubt:
             raise self._unknown(cause) from cause
         last = f"; the last error was {describe(cause)}" if cause else ""
@@ -224,11 +231,11 @@ class Call(Generic[T]):
                 # The server does not tell that commit's token.
                 earlier = self._in_doubt[0] if self._in_doubt else None
                 return Receipt(earlier, TOKEN_LATEST, self._attempts, not self._in_doubt)
-            if committing and (connection.broken or code.startswith(_UNCERTAIN)):
+            if committing and (connection.broken or code in _UNCERTAIN):
                 self._in_doubt = committing
             elif _has_no_leader(error) and not connection.closed:
                 self._pool.avoid(connection.node)
-            elif not connection.broken and code not in _CONFLICTS:
+            elif not connection.broken and code not in _RETRIED:
                 raise
             return error
         return Receipt(value, self._token(connection), self._attempts, repeated=False)
@@ -260,14 +267,14 @@ def execute(
 def is_transient(error: BaseException, connection: Connection) -> bool:
     """Whether an error inside a transaction is one that `Call` retries."""
     return isinstance(error, psycopg.Error) and (
-        connection.broken or error.sqlstate in _CONFLICTS or _has_no_leader(error)
+        connection.broken or error.sqlstate in _RETRIED or _has_no_leader(error)
     )
 
 
 def _has_no_leader(error: psycopg.Error) -> bool:
     if error.sqlstate == "25006":  # A write in a read-only transaction has the same code.
         return "read-only" not in (error.diag.message_primary or "")
-    return error.sqlstate == "57P03"
+    return error.sqlstate in NO_LEADER
 
 
 def check_open(connection: Connection) -> None:

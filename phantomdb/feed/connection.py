@@ -14,14 +14,12 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from phantomdb.base.errors import NotSupported, PhantomError
+from phantomdb.base.retries import TRANSIENT_ADMIN
 from phantomdb.base.world import Address
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
 from phantomdb.client.view import NotANode, Unreachable
 
-#: Errors that another attempt or another node may not have: no connection, no leader, a conflict,
-#: an unknown outcome, a shutdown, a time limit, and no memory or session.
-TRANSIENT = frozenset({"08001", "57P03", "40001", "40003", "57P01", "57014", "53200", "53300"})
 _NO_ROUTE = (http.client.NOT_FOUND, http.client.METHOD_NOT_ALLOWED)
 _RETRY_S = 0.2
 #: The interval between reads of the members' addresses.
@@ -85,7 +83,7 @@ class ClusterConnection:
             try:
                 reply = self._exchange(admin, method, path, body)
             except PhantomError as error:
-                if error.sqlstate not in TRANSIENT:
+                if error.sqlstate not in TRANSIENT_ADMIN:
                     raise
                 self._leave(admin)
                 is_unknown = not self.cluster and isinstance(error, Unreachable)

@@ -5,6 +5,7 @@ dies in between, the next process finishes the round with the same windows. Afte
 reads its position again, so it never needs to know whether a commit has succeeded.
 """
 
+import random
 import secrets
 import sqlite3
 import time
@@ -14,13 +15,11 @@ from dataclasses import replace
 
 from phantomdb.base.errors import (
     Conflict,
-    NoLeader,
     PhantomError,
     Refused,
-    UnknownOutcome,
     UsageError,
 )
-from phantomdb.client.view import Unreachable
+from phantomdb.base.retries import CONNECTION_FAILED, UNAVAILABLE, WRITE_RACE, backoff
 from phantomdb.feed import Gap, timestamp_ms
 from phantomdb.regions import pairing, recopy, reports, setup, store
 from phantomdb.regions.apply import Applier
@@ -80,6 +79,7 @@ class Link:
         self._positions: list[Position] = []
         self._state = ("", "")
         self._upkeep_at = self._progress_at = 0.0
+        self._conflict_pauses = backoff(random)
 
     def run(self, *, recopies: bool = False, prefer: str = "") -> None:
         """Run until interrupted. Raises `PhantomError` if the link cannot start or go on.
@@ -105,7 +105,7 @@ class Link:
                 setup.begin(self._name, self._sites, self._runner, recopies=recopies, prefer=prefer)
             except PhantomError as error:
                 # A failed connection may be a wrong address or password.
-                is_worth_waiting = _is_transient(error) and not error.sqlstate.startswith("08")
+                is_worth_waiting = _is_transient(error) and error.sqlstate not in CONNECTION_FAILED
                 if not is_worth_waiting or time.monotonic() > deadline:
                     raise
                 time.sleep(ROUND_S)
@@ -148,7 +148,7 @@ class Link:
                 is_lasting = time.monotonic() - failing_since > QUIET_S
                 self._on_failure(error, is_lasting=is_lasting)
             else:
-                failing_since = None
+                failing_since, self._conflict_pauses = None, backoff(random)
                 time.sleep(0 if is_behind else max(0, began + ROUND_S - time.monotonic()))
 
     def _on_failure(self, error: Exception, *, is_lasting: bool) -> None:
@@ -163,6 +163,8 @@ class Link:
         if not _is_conflict(error) or is_lasting:
             self._upkeep_at = 0.0  # The tables may have changed.
             time.sleep(RETRY_S if is_lasting else ROUND_S)
+        else:
+            time.sleep(next(self._conflict_pauses))
 
     def _set_state(self, state: str, detail: str) -> None:
         for reporter in self._reporters:
@@ -305,9 +307,9 @@ class Link:
 def _is_transient(error: PhantomError) -> bool:
     if isinstance(error, SqlError):
         return error.is_transient
-    return isinstance(error, Unreachable | NoLeader | Conflict | UnknownOutcome)
+    return isinstance(error, Conflict) or error.sqlstate in UNAVAILABLE
 
 
 def _is_conflict(error: PhantomError) -> bool:
     """Whether the round has only lost a race with the application's writes."""
-    return not isinstance(error, Altered) and error.sqlstate in ("40001", "40P01", "23505")
+    return not isinstance(error, Altered) and error.sqlstate in WRITE_RACE

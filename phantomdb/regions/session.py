@@ -16,6 +16,7 @@ import psycopg
 from psycopg.rows import TupleRow
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.retries import NO_QUORUM, TRANSIENT_SQL
 from phantomdb.base.world import Address
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
@@ -30,9 +31,6 @@ _OPTIONS = (
     " -c default_transaction_read_only=off -c phantom.follower_reads=off"
     " -c statement_timeout=30s -c lock_timeout=5s -c idle_in_transaction_session_timeout=30s"
 )
-#: Prefixes of the codes that a retry may cure: connections, conflicts, resources, locks, shutdowns,
-#: no quorum, and a key that was inserted at the same moment.
-_TRANSIENT = ("08", "40", "53", "55P03", "57", "25006", "25P03", "23505")
 
 Texts = Sequence[str | None]
 
@@ -47,7 +45,7 @@ class SqlError(PhantomError):
     @property
     def is_transient(self) -> bool:
         """Whether the same transaction may succeed later."""
-        return self.sqlstate.startswith(_TRANSIENT)
+        return self.sqlstate in TRANSIENT_SQL
 
 
 class Session:
@@ -125,7 +123,7 @@ class Session:
             code = error.sqlstate or "08006"
             is_broken = self._connection is None or self._connection.closed
             # A node without a quorum may be the only one that is cut off.
-            if is_broken or code in ("08006", "57P03", "25006"):
+            if is_broken or code == "08006" or code in NO_QUORUM:
                 self.close()
             reason = error.diag.message_primary or str(error).partition("\n")[0]
             raise SqlError(f"{self._name}: {reason}", code) from error

@@ -7,10 +7,10 @@ from typing import Any
 
 import click
 
-from phantomdb.base.errors import NoLeader, PhantomError, Refused, UnknownOutcome
+from phantomdb.base.errors import PhantomError, Refused, UnknownOutcome
+from phantomdb.base.retries import UNAVAILABLE
 from phantomdb.cli.operate.remote import Remote, remote
 from phantomdb.client.admin import Admin
-from phantomdb.client.view import Unreachable
 from phantomdb.server.node.world import RealWorld
 
 Json = Mapping[str, Any]
@@ -124,7 +124,7 @@ def follow(api: Remote, admins: Sequence[Admin], is_done: Callable[[Json], bool]
             try:
                 told: Json = json.loads(admins[at].ask("GET", "/v1/rebalance"))
             except PhantomError as error:
-                is_transient = isinstance(error, Unreachable | NoLeader | UnknownOutcome)
+                is_transient = error.sqlstate in UNAVAILABLE
                 if not is_transient and admins[at] is api.admin:
                     raise
                 if clock.monotonic_ns() - answered_ns > api.admin.timeout_s * 1e9:

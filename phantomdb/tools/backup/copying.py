@@ -14,8 +14,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.retries import TRANSIENT_ADMIN
 from phantomdb.feed import Gap, Source
-from phantomdb.feed.connection import TRANSIENT
 from phantomdb.tools.backup.files import DataFile, DataWriter
 from phantomdb.tools.backup.folder import Folder, Kind, Moment, Piece, no_backup
 
@@ -129,7 +129,7 @@ class Copier:
                     warn(f"{gap.message}; continuing from {last.name}")
                     continue
                 except PhantomError as error:
-                    if error.sqlstate not in TRANSIENT or every_s is None:
+                    if error.sqlstate not in TRANSIENT_ADMIN or every_s is None:
                         raise
                     warn(f"{error.message}; trying again")
                 if every_s is None:

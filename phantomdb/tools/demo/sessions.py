@@ -8,6 +8,13 @@ from enum import Enum
 import psycopg
 from psycopg.rows import TupleRow
 
+from phantomdb.base.retries import (
+    CONFLICT,
+    CONNECTION_FAILED,
+    NO_QUORUM,
+    SESSION_ENDED,
+    UNKNOWN_OUTCOME,
+)
 from phantomdb.base.world import Address
 
 #: The default database.
@@ -19,10 +26,8 @@ CONNECT_TIMEOUT_S = 10
 
 Connection = psycopg.Connection[TupleRow]
 
-#: The outcome is unknown (40003), or the server ended the session (57P01, 57P02).
-_UNKNOWN_STATES = frozenset({"40003", "57P01", "57P02"})
-#: A conflict, no leader or no quorum: worth a retry.
-_RETRY_STATES = frozenset({"40001", "57P03", "25006"})
+_UNKNOWN_STATES = UNKNOWN_OUTCOME | SESSION_ENDED | CONNECTION_FAILED
+_RETRY_STATES = CONFLICT | NO_QUORUM
 
 
 class Outcome(Enum):
@@ -56,7 +61,7 @@ def outcome(error: psycopg.Error, connection: Connection | None) -> Outcome:
     if connection is None:
         return Outcome.RETRY
     state = error.sqlstate
-    if state is None or state in _UNKNOWN_STATES or state.startswith("08") or connection.closed:
+    if state is None or state in _UNKNOWN_STATES or connection.closed:
         return Outcome.UNKNOWN
     return Outcome.RETRY if state in _RETRY_STATES else Outcome.REFUSED
 

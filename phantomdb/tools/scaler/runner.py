@@ -11,7 +11,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, NoReturn
 
-from phantomdb.base.errors import NoLeader, PhantomError, Refused, UnknownOutcome
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.retries import UNAVAILABLE
 from phantomdb.base.world import Clock
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
@@ -60,7 +61,7 @@ class Runner:
                 self.step()
                 self._tell("trouble", "")
             except PhantomError as error:
-                may_pass = isinstance(error, view.Unreachable | NoLeader | UnknownOutcome)
+                may_pass = error.sqlstate in UNAVAILABLE
                 if self._members is None and (isinstance(error, view.NotANode) or not may_pass):
                     raise
                 self._tell("trouble", f"Waiting: {error.message}")

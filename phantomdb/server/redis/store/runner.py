@@ -17,6 +17,7 @@ import trio
 
 from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.base.errors import LimitExceeded, PhantomError, UnknownOutcome
+from phantomdb.base.retries import CONFLICT, LOCK_TIMEOUT, backoff
 from phantomdb.core import Node
 from phantomdb.server.redis.limits import KEY_BYTES_MAX, ScriptOverrun
 from phantomdb.server.redis.pacing import Slices
@@ -35,9 +36,6 @@ Key = tuple[int, bytes]
 SHARED_LOCK_TIMEOUT_MS = 100
 #: How long conflicts are retried.
 RETRY_S = 10.0
-_PAUSE_S_MAX = 0.1
-_LOCK_TIMEOUT = "55P03"
-_CONFLICTS = ("40001", "40P01")
 #: A table or the schema was dropped.
 _DROPPED = ("42P01", "3F000")
 
@@ -126,7 +124,9 @@ class Runner:
             await self._retry(pool, access, jobs)
         except PhantomError as error:
             self._fail(jobs, error)
-            return error.sqlstate != _LOCK_TIMEOUT and not (len(jobs) > 1 and is_own_fault(error))
+            return error.sqlstate not in LOCK_TIMEOUT and not (
+                len(jobs) > 1 and is_own_fault(error)
+            )
         except OverBudget as error:  # Outside of a job, so perhaps during the commit.
             self._fail(jobs, UnknownOutcome(error.message))
         except Exception:
@@ -140,7 +140,8 @@ class Runner:
             job.reply = from_sql(error, job.name)
 
     async def _retry(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> None:
-        deadline, pause_s, has_looked = trio.current_time() + RETRY_S, 0.001, False
+        deadline, has_looked = trio.current_time() + RETRY_S, False
+        pauses = backoff(self._store.random)
         while jobs := list(_runnable(jobs)):
             try:
                 await self._attempt(pool, access, jobs)
@@ -152,9 +153,8 @@ class Runner:
                 if error.sqlstate in _DROPPED and not has_looked:
                     has_looked = True
                     self._store.tables.forget()
-                elif error.sqlstate in _CONFLICTS and trio.current_time() < deadline:
-                    await trio.sleep(pause_s * self._store.random.random())
-                    pause_s = min(2 * pause_s, _PAUSE_S_MAX)
+                elif error.sqlstate in CONFLICT and trio.current_time() < deadline:
+                    await trio.sleep(next(pauses))
                 else:
                     raise
             else:

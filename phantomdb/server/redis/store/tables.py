@@ -17,6 +17,7 @@ from typing import TypeVar
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.retries import WRITE_RACE, SqlStates
 from phantomdb.core.resp import kv_id
 from phantomdb.core.sql import Statement
 from phantomdb.server.redis.limits import DATABASES
@@ -35,7 +36,7 @@ LIVE = "kind <> 0 AND (expires IS NULL OR expires > phantom.clock())"
 ROW_BYTES = 48
 
 #: Nodes that create the same objects at once get these errors.
-_RACES = frozenset({"23505", "40001", "40P01", "42710", "42P06", "42P07"})
+_RACES = WRITE_RACE | SqlStates("42710", "42P06", "42P07")
 _ATTEMPTS = 20
 _PAUSE_S = 0.05
 _EXISTING = """

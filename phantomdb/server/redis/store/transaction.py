@@ -6,6 +6,7 @@ from enum import Enum
 
 from phantomdb.base.budget import check_time
 from phantomdb.base.errors import PhantomError, UnknownOutcome
+from phantomdb.base.retries import CANCELLED, CONNECTION_FAILED, INTERNAL_ERROR, SESSION_ENDED
 from phantomdb.core.sql import Parameter, Result, SqlSession, Statement
 
 #: Queued statements are sent once they have this many parameters, or about this many bytes.
@@ -13,8 +14,8 @@ _QUEUED_PARAMETERS_MAX = 2_048
 _QUEUED_BYTES_MAX = 8 << 20
 #: SQLSTATE classes that blame one statement: data, constraints, names and rights, and limits.
 _OWN_FAULTS = ("0A", "22", "23", "42", "54")
-#: Errors that leave a COMMIT's outcome open: a timeout, a lost session, an internal error.
-_INTERRUPTIONS = ("08", "57014", "57P01", "XX000")
+#: Errors that leave a COMMIT's outcome open.
+_INTERRUPTIONS = CONNECTION_FAILED | CANCELLED | SESSION_ENDED | INTERNAL_ERROR
 
 
 class Access(Enum):
@@ -106,7 +107,7 @@ class Transaction:
         try:
             await self.run([("COMMIT", ())])
         except PhantomError as error:
-            if error.sqlstate.startswith(_INTERRUPTIONS):
+            if error.sqlstate in _INTERRUPTIONS:
                 raise UnknownOutcome(error.message) from error
             raise
 

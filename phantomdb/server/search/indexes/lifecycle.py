@@ -6,12 +6,13 @@ import trio
 
 from phantomdb.base.errors import Conflict, PhantomError
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.retries import CONFLICT
 from phantomdb.base.world import Random
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal
 from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
-from phantomdb.server.search.indexes.sessions import ATTEMPTS, CONFLICTS, SUPERUSER, Sessions
+from phantomdb.server.search.indexes.sessions import ATTEMPTS, SUPERUSER, Sessions
 from phantomdb.server.search.values import Json
 
 #: SQL's names have 63 bytes, and the primary key's name is the table's with one more.
@@ -109,22 +110,22 @@ class Lifecycle:
                             400, kind, f"index [{name}] {reason}", index=name
                         ) from None
                     if error.sqlstate == _NO_SCHEMA and attempt < ATTEMPTS:
-                        await self._create_schema()
+                        await self._create_schema(attempt)
                     else:
                         await self._back_off(error, attempt)
         await self._catalog.refresh()
 
-    async def _create_schema(self) -> None:
+    async def _create_schema(self, attempt: int) -> None:
         texts = [f"CREATE SCHEMA {SCHEMA}", f"GRANT USAGE ON SCHEMA {SCHEMA} TO PUBLIC"]
         try:
             async with self._sessions.session(SUPERUSER) as session:
                 await session.execute_many([(text, ()) for text in texts])
         except PhantomError as error:
-            if error.sqlstate not in (_DUPLICATE_SCHEMA, *CONFLICTS):
-                raise
+            if error.sqlstate != _DUPLICATE_SCHEMA:
+                await self._back_off(error, attempt)
 
     async def _back_off(self, error: PhantomError, attempt: int) -> None:
-        if error.sqlstate not in CONFLICTS or attempt == ATTEMPTS:
+        if error.sqlstate not in CONFLICT or attempt == ATTEMPTS:
             raise error
         await trio.sleep(_RETRY_S * attempt * self._random.random())
 

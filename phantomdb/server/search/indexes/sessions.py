@@ -7,6 +7,8 @@ from contextlib import asynccontextmanager
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.base.retries import CONFLICT, backoff
+from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.core.sql import Parameter, Result, SqlSession
 
@@ -20,14 +22,14 @@ STATEMENT_S = 30.0
 _AGE_S = 10.0
 #: How often a statement or transaction is tried if it conflicts, and so has had no effect.
 ATTEMPTS = 20
-CONFLICTS = ("40001", "40P01")
 
 
 class Sessions:
     """The pool."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, random: Random) -> None:
         self._node = node
+        self._random = random
         self._idle: defaultdict[str, list[tuple[SqlSession, float]]] = defaultdict(list)
         self._slots = trio.Semaphore(SESSIONS_MAX)
 
@@ -50,13 +52,15 @@ class Sessions:
 
     async def execute(self, role: str, text: str, *parameters: Parameter) -> Result:
         """Run one statement, again if it conflicts. Raises its `PhantomError`."""
+        pauses = backoff(self._random)
         async with self.session(role) as session:
             for _ in range(ATTEMPTS):
                 try:
                     return await session.execute(text, *parameters)
                 except PhantomError as error:
-                    if error.sqlstate not in CONFLICTS:
+                    if error.sqlstate not in CONFLICT:
                         raise
+                await trio.sleep(next(pauses))
             return await session.execute(text, *parameters)
 
     def close_old(self) -> None:

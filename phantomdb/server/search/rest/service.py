@@ -62,7 +62,7 @@ class SearchService:
         def now_ms() -> int:
             return node.stats()["wall_clock_ms"]
 
-        catalog, sessions = Catalog(node), Sessions(node)
+        catalog, sessions = Catalog(node), Sessions(node, random)
         executor = QueryExecutor(topology, metrics)
         coordinator = Coordinator(executor, metrics, now_ms)
         cursors = Cursors(node.id, peers, coordinator, catalog, random)
