@@ -33,6 +33,7 @@ from pytest_benchmark.fixture import BenchmarkFixture
 from phantomdb.base.world import Address
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
+from phantomdb.client.transport import Unreachable
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools import haproxy
 from phantomdb.tools.processes import NodeProcess, free_ports
@@ -65,7 +66,7 @@ class Balanced:
         end = time.monotonic() + PATIENCE_S
         while time.monotonic() < end:
             time.sleep(0.2)
-            with suppress(view.Unreachable):
+            with suppress(Unreachable):
                 up = haproxy.servers_up(self.fronts.stats)
                 found = sorted(self.nodes, key=lambda node: node.name not in up["primary"])
                 paths = ["/primary", *["/quorum" if self.name == PEER else "/replica"] * 2]

@@ -5,18 +5,18 @@
 """
 
 import base64
-import http.client
 import json
 import ssl
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
-from ipaddress import ip_address
+from http import HTTPStatus
 from pathlib import Path
 
 from phantomdb.base.errors import PhantomError, UnknownOutcome, UsageError, by_sqlstate
 from phantomdb.base.world import Address
-from phantomdb.client.view import ANSWER_BYTES_MAX, NotANode, Unreachable
+from phantomdb.client import transport
+from phantomdb.client.transport import Connection, NoResponse, NotANode
 
 #: Slightly longer than a node's own time limit for a request.
 TIMEOUT_S = 35.0
@@ -43,7 +43,7 @@ class Admin:
     def ask(self, method: str, path: str, body: Mapping[str, object] | None = None) -> str:
         """Return the response body. Raises the node's error, or any error of `exchange`."""
         status, text = self.exchange(method, path, body)
-        if status < http.client.MULTIPLE_CHOICES:
+        if status < HTTPStatus.MULTIPLE_CHOICES:
             return text
         raise self.refusal(path, status, text)
 
@@ -54,7 +54,7 @@ class Admin:
             message, hint = str(told["error"]), str(told.get("hint", ""))
         except (ValueError, TypeError, KeyError):
             return NotANode(f"{self.address} answers {path} with HTTP status {status}")
-        if status == http.client.NOT_FOUND:
+        if status == HTTPStatus.NOT_FOUND:
             return Absent(message)
         return by_sqlstate(str(told.get("sqlstate", "55000")), message, hint=hint)
 
@@ -64,42 +64,25 @@ class Admin:
         """Return status and body. Raises `UsageError`, `Unreachable`, `UnknownOutcome`."""
         with closing(self.connect()) as connection:
             try:
-                sent = None if body is None else json.dumps(body)
-                connection.request(method, path, sent, self.login(connection))
-                response = connection.getresponse()
-                return response.status, response.read(ANSWER_BYTES_MAX).decode(errors="replace")
-            except (OSError, http.client.HTTPException) as error:
-                why = error if isinstance(error, OSError) else "the response is not HTTP"
-                message = f"{self.address} has not answered {method} {path}: {why}"
+                headers = self.login(connection)
+                response = transport.send(connection, method, path, body, headers=headers)
+            except NoResponse as error:
                 if method in ("GET", "HEAD", "OPTIONS"):
-                    raise Unreachable(message) from error
+                    raise
                 hint = "`phantomdb audit` shows whether the action started."
-                raise UnknownOutcome(message, hint=hint) from error
+                raise UnknownOutcome(error.message, hint=hint) from error
+            return response.status, response.text
 
-    def connect(self) -> http.client.HTTPConnection:
+    def connect(self) -> Connection:
         """Open a connection. Raises `UsageError` or `Unreachable`."""
-        host, port = self.address.host, self.address.port
-        connection = http.client.HTTPConnection(host, port, timeout=self.timeout_s)
-        if self.certs is not None:
-            context = _context(self.certs)
-            connection = http.client.HTTPSConnection(
-                host, port, timeout=self.timeout_s, context=context
-            )
-        try:
-            connection.connect()
-        except OSError as error:
-            connection.close()
-            raise Unreachable(
-                f"no connection to {self.address}: {error.strerror or error}",
-                hint="--address is a node's admin address (--listen-admin).",
-            ) from error
-        return connection
+        tls = None if self.certs is None else _context(self.certs)
+        return transport.connect(self.address, self.timeout_s, tls)
 
-    def login(self, connection: http.client.HTTPConnection) -> dict[str, str]:
-        """Return the headers that log in on an open connection. Raises `UsageError`."""
+    def login(self, connection: Connection) -> dict[str, str]:
+        """Return the headers that log in on an open connection. Raises as `connect` does."""
         if not (self.token or self.user):
             return {}
-        if self.certs is None and not ip_address(connection.sock.getpeername()[0]).is_loopback:
+        if self.certs is None and not transport.is_loopback(connection):
             raise UsageError(
                 "refusing to send a password or token without TLS",
                 hint="Pass --certs with the directory that has ca.crt.",

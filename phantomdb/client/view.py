@@ -5,24 +5,15 @@ leaders' responses. A response may come from another version or another program:
 raises `NotANode`.
 """
 
-import http.client
 import json
 from dataclasses import dataclass, field, replace
+from http import HTTPStatus
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import FIRST_SHARD_GROUP
 from phantomdb.base.world import Address
-
-#: The most that is read of a response. A thousand groups need a tenth of this.
-ANSWER_BYTES_MAX = 4 << 20
-
-
-class Unreachable(PhantomError, sqlstate="08001"):
-    """The address does not respond."""
-
-
-class NotANode(Unreachable):
-    """The address responds, but not as a node's admin API."""
+from phantomdb.client import transport
+from phantomdb.client.transport import NoResponse, NotANode, Unreachable
 
 
 class NoSuchGroup(PhantomError):
@@ -170,23 +161,18 @@ def look(address: Address, timeout_s: float) -> ClusterView:
 
 def ask(address: Address, timeout_s: float) -> ClusterView:
     """Return one node's view. Raises `Unreachable` or `NotANode`."""
-    connection = http.client.HTTPConnection(address.host, address.port, timeout=timeout_s)
     try:
-        connection.request("GET", "/cluster")
-        response = connection.getresponse()
-        status, body = response.status, response.read(ANSWER_BYTES_MAX)
-    except OSError as error:
+        response = transport.fetch(address, "GET", "/cluster", timeout_s=timeout_s)
+    except NoResponse as error:
+        if not isinstance(error.cause, OSError):
+            raise _not_a_node(address, f"no HTTP ({type(error.cause).__name__})") from error
         raise Unreachable(
-            f"no response from {address}: {error.strerror or error}",
+            f"no response from {address}: {error.cause.strerror or error.cause}",
             hint="--address must be a node's admin address (--listen-admin).",
         ) from error
-    except http.client.HTTPException as error:
-        raise _not_a_node(address, f"no HTTP ({type(error).__name__})") from error
-    finally:
-        connection.close()
-    if status != http.client.OK:
-        raise _not_a_node(address, f"HTTP status {status} for /cluster")
-    return read(body, address)
+    if response.status != HTTPStatus.OK:
+        raise _not_a_node(address, f"HTTP status {response.status} for /cluster")
+    return read(response.body, address)
 
 
 def read(body: bytes, address: Address) -> ClusterView:
@@ -199,14 +185,11 @@ def read(body: bytes, address: Address) -> ClusterView:
 
 def is_ready(address: Address, timeout_s: float) -> bool:
     """Whether a node's `/readiness` returns 200. An unreachable node is not ready."""
-    connection = http.client.HTTPConnection(address.host, address.port, timeout=timeout_s)
     try:
-        connection.request("GET", "/readiness")
-        return connection.getresponse().status == http.client.OK
-    except (OSError, http.client.HTTPException):
+        response = transport.fetch(address, "GET", "/readiness", timeout_s=timeout_s)
+    except NoResponse:
         return False
-    finally:
-        connection.close()
+    return response.status == HTTPStatus.OK
 
 
 def _view(body: bytes) -> ClusterView:

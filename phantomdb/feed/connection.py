@@ -4,23 +4,30 @@ Every request is idempotent, so it is repeated on the other members until one an
 are kept open and shared among threads.
 """
 
-import http.client
 import json
 import threading
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
+from http import HTTPStatus
 from typing import Any
 
 from phantomdb.base.errors import NotSupported, PhantomError
 from phantomdb.base.retries import TRANSIENT_ADMIN
 from phantomdb.base.world import Address
-from phantomdb.client import view
+from phantomdb.client import transport, view
 from phantomdb.client.admin import Admin
-from phantomdb.client.view import NotANode, Unreachable
+from phantomdb.client.transport import (
+    ADDRESS_HINT,
+    Connection,
+    NoResponse,
+    NotANode,
+    Response,
+    Unreachable,
+)
 
-_NO_ROUTE = (http.client.NOT_FOUND, http.client.METHOD_NOT_ALLOWED)
+_NO_ROUTE = (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED)
 _RETRY_S = 0.2
 #: The interval between reads of the members' addresses.
 _DISCOVER_S = 10.0
@@ -30,20 +37,6 @@ _BODY_BYTES_MAX = 1 << 30
 
 class Gap(PhantomError, sqlstate="72000"):
     """The cluster no longer has all changes since a timestamp."""
-
-
-@dataclass(frozen=True, slots=True)
-class Reply:
-    """A successful response."""
-
-    body: bytes
-    headers: Mapping[str, str]
-
-
-def _read(response: http.client.HTTPResponse, address: Address) -> Reply:
-    if response.length is None or response.length > _BODY_BYTES_MAX:
-        raise NotANode(f"{address} answers without a plausible length")
-    return Reply(response.read(), {name.lower(): value for name, value in response.getheaders()})
 
 
 class ClusterConnection:
@@ -58,7 +51,7 @@ class ClusterConnection:
         self._first = admin.address
         self._addresses = [admin.address]
         self._discover_at = 0.0 if discover else float("inf")
-        self._idle: list[tuple[Address, http.client.HTTPConnection]] = []
+        self._idle: list[tuple[Address, Connection]] = []
         self._lock = threading.Lock()
 
     def close(self) -> None:
@@ -72,7 +65,7 @@ class ClusterConnection:
         """Like `request`, but return the parsed body."""
         return json.loads(self.request(method, path, body).body)
 
-    def request(self, method: str, path: str, body: Mapping[str, object] | None = None) -> Reply:
+    def request(self, method: str, path: str, body: Mapping[str, object] | None = None) -> Response:
         """Return the response. Raises the node's error, a transient one after the time limit.
 
         An address that has never answered is not waited for.
@@ -114,7 +107,7 @@ class ClusterConnection:
                     addresses.append(member.admin)
             self._addresses = list(dict.fromkeys(addresses))
 
-    def _take(self, address: Address) -> http.client.HTTPConnection | None:
+    def _take(self, address: Address) -> Connection | None:
         with self._lock:
             found = next((it for it in self._idle if it[0] == address), None)
             if found is None:
@@ -124,36 +117,37 @@ class ClusterConnection:
 
     def _exchange(
         self, admin: Admin, method: str, path: str, body: Mapping[str, object] | None
-    ) -> Reply:
+    ) -> Response:
         kept = self._take(admin.address)
         connection = kept or admin.connect()
         try:
             own = {"phantom-cluster": self.cluster} if self.cluster else {}
-            sent = None if body is None else json.dumps(body).encode()
-            connection.request(method, path, sent, admin.login(connection) | own)
-            response = connection.getresponse()
-            reply = _read(response, admin.address)
-        except BaseException as error:
+            reply = transport.send(
+                connection,
+                method,
+                path,
+                body,
+                headers=admin.login(connection) | own,
+                bytes_max=_BODY_BYTES_MAX,
+                needs_length=True,
+            )
+        except NoResponse as error:
             connection.close()
-            if kept and isinstance(error, ConnectionError):
+            if kept and isinstance(error.cause, ConnectionError):
                 return self._exchange(admin, method, path, body)  # It was closed while idle.
-            if isinstance(error, OSError | http.client.HTTPException):
-                why = error if isinstance(error, OSError) else "the response is not whole HTTP"
-                hint = (
-                    "" if self.cluster else "--address is a node's admin address (--listen-admin)."
-                )
-                message = f"{admin.address} has not answered {path}: {why}"
-                raise Unreachable(message, hint=hint) from error
+            raise Unreachable(error.message, hint="" if self.cluster else ADDRESS_HINT) from error
+        except BaseException:
+            connection.close()
             raise
-        if not response.will_close:
+        if reply.is_reusable:
             with self._lock:
                 self._idle.append((admin.address, connection))
         self.cluster = self.cluster or reply.headers.get("phantom-cluster", "")
-        if response.status in _NO_ROUTE and "phantom-cluster" not in reply.headers:
+        if reply.status in _NO_ROUTE and "phantom-cluster" not in reply.headers:
             hint = "Backups and feeds need a node's admin address, and all nodes upgraded."
             raise NotSupported(f"{admin.address} has no route {path}", hint=hint)
-        if response.status >= http.client.MULTIPLE_CHOICES:
-            raise admin.refusal(path, response.status, reply.body.decode(errors="replace"))
+        if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
+            raise admin.refusal(path, reply.status, reply.text)
         if "phantom-cluster" not in reply.headers:
             raise NotANode(f"{admin.address} does not answer {path} as a node does")
         return reply

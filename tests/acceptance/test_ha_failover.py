@@ -34,7 +34,7 @@ from psycopg_pool import ConnectionPool
 
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
-from phantomdb.client.view import Unreachable
+from phantomdb.client.transport import Unreachable
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.demo.sessions import Connection, connect
 from phantomdb.tools.haproxy import Fronts, servers_up

@@ -19,6 +19,7 @@ from kit import panics
 from kit.named import TARGET
 
 from phantomdb.client import view
+from phantomdb.client.transport import NotANode, Unreachable
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.demo.sessions import Connection, connect
 from phantomdb.tools.processes import (
@@ -104,9 +105,9 @@ def wait_until(
 def _has_said(holds: Callable[[], bool]) -> bool:
     try:
         return holds()
-    except view.NotANode:
+    except NotANode:
         raise
-    except view.Unreachable:
+    except Unreachable:
         return False
 
 

@@ -6,7 +6,7 @@ import click
 
 from phantomdb.base.errors import UnknownOutcome
 from phantomdb.cli.operate.remote import YES, Remote, remote
-from phantomdb.client.view import Unreachable
+from phantomdb.client.transport import Unreachable
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import Deadline
 

@@ -14,6 +14,7 @@ import psycopg
 from phantomdb.base.world import Address, Clock, Random
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
+from phantomdb.client.transport import Unreachable
 from phantomdb.tools import haproxy
 from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.sessions import Connection, Outcome, connect, explain, outcome
@@ -171,7 +172,7 @@ def _settled_primary(cluster: Cluster) -> str | None:
 def _wait(cluster: Cluster, clock: Clock, primary: Callable[[], str | None]) -> str:
     deadline = Deadline(clock, RECOVER_S)
     while deadline.left_s:
-        with suppress(view.Unreachable):
+        with suppress(Unreachable):
             if found := primary():
                 return found
         cluster.watch(AGAIN_S)

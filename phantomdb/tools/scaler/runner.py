@@ -16,6 +16,7 @@ from phantomdb.base.retries import UNAVAILABLE
 from phantomdb.base.world import Clock
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
+from phantomdb.client.transport import NotANode
 from phantomdb.tools.processes import Deadline
 from phantomdb.tools.scaler.provider import Members, Provider, ProviderFailed
 
@@ -62,7 +63,7 @@ class Runner:
                 self._tell("trouble", "")
             except PhantomError as error:
                 may_pass = error.sqlstate in UNAVAILABLE
-                if self._members is None and (isinstance(error, view.NotANode) or not may_pass):
+                if self._members is None and (isinstance(error, NotANode) or not may_pass):
                     raise
                 self._tell("trouble", f"Waiting: {error.message}")
                 self._try_next_node()
@@ -157,7 +158,7 @@ class Runner:
         members = Members(plan["cluster"], {it["name"]: it["peer"] for it in plan["members"]})
         known = self._members
         if known and known.cluster != members.cluster:
-            raise view.NotANode(f"{self._admin.address} now belongs to another cluster")
+            raise NotANode(f"{self._admin.address} now belongs to another cluster")
         if known != members or len(self._others) != len(members.peers):
             told = view.read(self._admin.ask("GET", "/cluster").encode(), self._admin.address)
             self._others = [

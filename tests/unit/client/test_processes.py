@@ -11,6 +11,7 @@ from kit.cluster import leader_of, running_cluster, wait_ready
 from kit.steady import LEADER_CHANGED, settled
 
 from phantomdb.client import view
+from phantomdb.client.transport import Unreachable
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import Cluster, Deadline, NodeFailed, free_ports
 
@@ -69,7 +70,7 @@ def test_a_killed_node_comes_back_on_its_ports(tmp_path: Path):
         node.kill()
         assert not node.is_running
         assert not is_alive(before)
-        with pytest.raises(view.Unreachable):
+        with pytest.raises(Unreachable):
             view.ask(node.admin, 5.0)
         node.start()
         node.wait_ready()

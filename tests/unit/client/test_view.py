@@ -8,6 +8,7 @@ from kit.cluster import running_cluster
 
 from phantomdb.base.world import Address
 from phantomdb.client import view
+from phantomdb.client.transport import NotANode, Unreachable
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import Cluster, free_ports
 
@@ -76,13 +77,13 @@ def test_a_group_that_is_not_there_is_an_error():
 def test_an_answer_that_is_not_a_nodes_is_told_so(tmp_path: Path, answer: str):
     with running_cluster(tmp_path, nodes=1, command=GOOD) as cluster:
         tell(cluster, 0, answer)
-        with pytest.raises(view.NotANode, match="does not answer as a PhantomDB node"):
+        with pytest.raises(NotANode, match="does not answer as a PhantomDB node"):
             view.ask(cluster.nodes[0].admin, 5.0)
 
 
 def test_nobody_there_is_told_with_a_hint():
     [port] = free_ports(1, RealWorld.make().random)
-    with pytest.raises(view.Unreachable, match="no response") as caught:
+    with pytest.raises(Unreachable, match="no response") as caught:
         view.ask(Address("127.0.0.1", port), 5.0)
     assert "--listen-admin" in caught.value.hint
     assert not view.is_ready(Address("127.0.0.1", port), 5.0)

@@ -1,11 +1,10 @@
 """Indexes flights through Elasticsearch's API, and checks searches against SQL."""
 
-import http.client
 import json
-from contextlib import closing
 from http import HTTPStatus
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.client import transport
 from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.sessions import connect
 from phantomdb.tools.processes import Cluster, NodeProcess
@@ -24,17 +23,13 @@ _BUSIEST_BY_SQL = """SELECT _source->>'carrier', count(*) FROM es.departures
     GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 3"""
 
 
-def _send(node: NodeProcess, method: str, path: str, body: object) -> str:
+def _send(node: NodeProcess, method: str, path: str, body: transport.Body) -> str:
     assert node.search is not None, "the demo's nodes have search listeners"
-    address = node.search.host, node.search.port
-    with closing(http.client.HTTPConnection(*address, timeout=_TIMEOUT_S)) as connection:
-        text = body if isinstance(body, str) else json.dumps(body)
-        connection.request(method, path, text, {"content-type": "application/json"})
-        response = connection.getresponse()
-        reply = response.read().decode()
-    if response.status >= HTTPStatus.BAD_REQUEST:
-        raise PhantomError(f"{method} {path} failed: {reply}")
-    return reply
+    headers = {"content-type": "application/json"}
+    reply = transport.fetch(node.search, method, path, body, timeout_s=_TIMEOUT_S, headers=headers)
+    if reply.status >= HTTPStatus.BAD_REQUEST:
+        raise PhantomError(f"{method} {path} failed: {reply.text}")
+    return reply.text
 
 
 def show(cluster: Cluster, checks: Checks) -> None:
