@@ -1,11 +1,11 @@
-"""Runs nodes as local processes, for the demo and the tests.
+"""Runs nodes and other programs as child processes, for the demo and the tests.
 
 Nodes are started as a user would, with the `phantomdb` command of the running interpreter.
 
 - A node is ready when it prints its ready line; nothing sleeps for a fixed time.
 - Every wait has a deadline, and ends at once if the node exits.
-- Each node has its own process group, so Ctrl-C reaches only the parent. Leaving a `Cluster` always
-  ends all of its processes.
+- Each child has its own process group, so Ctrl-C reaches only the parent. Leaving a `Cluster`
+  always ends all of its processes.
 - A node keeps its ports, so it can be killed and restarted at the same addresses.
 """
 
@@ -16,7 +16,7 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -25,8 +25,10 @@ from typing import Self
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.world import Address, Clock, Random
 
-#: Starts a node. `-P` keeps the current directory off the path, so the installed package runs.
-COMMAND = (sys.executable, "-P", "-m", "phantomdb", "start")
+#: The command line. `-P` keeps the current directory off the path, so the installed package runs.
+PHANTOMDB = (sys.executable, "-P", "-m", "phantomdb")
+#: Starts a node.
+COMMAND = (*PHANTOMDB, "start")
 #: How long a node may take until it serves; recovery of a large log is the longest part.
 START_S = 60.0
 #: How long a node may take to stop by itself; its own grace for sessions is 5 s.
@@ -59,6 +61,62 @@ class Deadline:
     def left_s(self) -> float:
         """Seconds until the deadline; 0 once it has passed."""
         return max(0.0, (self._end_ns - self._clock.monotonic_ns()) / 1e9)
+
+
+def _launch(
+    command: Sequence[str],
+    log: Path,
+    *,
+    environment: Mapping[str, str] | None = None,
+    pipes_stdout: bool = False,
+) -> subprocess.Popen[bytes]:
+    """Start a program in a process group of its own, and append its output to `log`."""
+    with log.open("ab") as file:
+        return subprocess.Popen(  # noqa: S603 - our own command, no shell
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE if pipes_stdout else file,
+            stderr=file,
+            env=environment,
+            process_group=0,
+        )
+
+
+class Program:
+    """A command whose process can be killed and started again. It also runs inside `with`."""
+
+    def __init__(self, command: Sequence[str], log: Path) -> None:
+        self.log = log
+        self._command = command
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self.kill()
+
+    @property
+    def process(self) -> subprocess.Popen[bytes]:
+        """The process that was started last."""
+        assert self._process is not None, "the program was started"
+        return self._process
+
+    def start(self, *options: str, environment: Mapping[str, str] | None = None) -> None:
+        """Start the process, with extra options for this run."""
+        self._process = _launch([*self._command, *options], self.log, environment=environment)
+
+    def kill(self) -> None:
+        """Send SIGKILL if it runs, and wait until the process is gone."""
+        if self._process is not None:
+            self._process.kill()
+            self._process.wait()
+
+    def stop(self) -> int:
+        """Send SIGTERM, and return the exit code."""
+        self.process.terminate()
+        return self.process.wait(STOP_S)
 
 
 class NodeProcess:
@@ -123,14 +181,7 @@ class NodeProcess:
         assert not self.is_running, f"{self.name} runs"
         self._is_stopping = False
         self.directory.mkdir(parents=True, exist_ok=True)
-        with self.log.open("ab") as log:
-            self._process = subprocess.Popen(  # noqa: S603 - our own command, no shell
-                [*self._command, *options],
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=log,
-                process_group=0,
-            )
+        self._process = _launch([*self._command, *options], self.log, pipes_stdout=True)
 
     def wait_ready(self, seconds: float = START_S) -> None:
         """Wait for the ready line; raises `NodeFailed` with the end of the log."""

@@ -25,7 +25,7 @@ from kit.regions import (
 )
 
 from phantomdb.client.admin import Admin
-from phantomdb.tools.processes import COMMAND
+from phantomdb.tools.processes import PHANTOMDB
 
 RESOLVERS = resolvers.__file__
 
@@ -303,7 +303,7 @@ def test_each_cluster_has_its_own_authority_and_login(tmp_path):
 def test_the_demo_cuts_two_clusters_apart_and_they_converge(tmp_path):
     options = "--load", "regions", "--nodes", "1", "--directory", str(tmp_path)
     done = subprocess.run(
-        [*COMMAND[:-1], "demo", *options], check=False, capture_output=True, text=True
+        [*PHANTOMDB, "demo", *options], check=False, capture_output=True, text=True
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert "6 of 6 checks hold" in done.stdout

@@ -1,11 +1,8 @@
 """Places orders, kills a worker and the leader while they are processed, and checks the books."""
 
 import logging
-import subprocess
-import sys
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TypedDict
 
@@ -16,7 +13,7 @@ from phantomdb.database import Database
 from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.orders import saga
 from phantomdb.tools.demo.trouble import LOOK_S, RECOVER_S, NoRecovery
-from phantomdb.tools.processes import Cluster, Deadline
+from phantomdb.tools.processes import PHANTOMDB, Cluster, Deadline, Program
 
 ORDERS = 200
 ITEMS = ("kettle", "lamp", "radio", "teapot")
@@ -60,7 +57,9 @@ def run(cluster: Cluster, checks: Checks, clock: Clock) -> None:
         ]
         finished = _wait(db, cluster, clock, ORDERS // 4)
         workers[0].kill()
-        output.say(f"{finished:>4} finished: kill -9 of the worker with pid {workers[0].pid}")
+        output.say(
+            f"{finished:>4} finished: kill -9 of the worker with pid {workers[0].process.pid}"
+        )
         if len(cluster.nodes) > 1:
             finished = _wait(db, cluster, clock, ORDERS // 2)
             name = view.ask(cluster.nodes[0].admin, LOOK_S).group(ROWS_GROUP).leader
@@ -81,21 +80,11 @@ def _order(number: int) -> Order:
     return Order(number=number, item=item, count=count, cents=1_990 * count, card=card)
 
 
-@contextmanager
-def _worker(dsn: str, log: Path) -> Iterator["subprocess.Popen[bytes]"]:
-    command = [sys.executable, "-P", "-m", "phantomdb", "saga", "work", saga.__name__]
+def _worker(dsn: str, log: Path) -> Program:
+    command = [*PHANTOMDB, "saga", "work", saga.__name__]
     command += ["--dsn", f"postgresql://postgres@{dsn}/postgres"]
     command += ["--lease", str(LEASE_S), "--concurrency", "4"]
-    with (
-        log.open("wb") as file,
-        subprocess.Popen(  # noqa: S603 - our own command, no shell
-            command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, process_group=0
-        ) as process,
-    ):
-        try:
-            yield process
-        finally:
-            process.kill()
+    return Program(command, log)
 
 
 def _wait(db: Database, cluster: Cluster, clock: Clock, wanted: int) -> int:

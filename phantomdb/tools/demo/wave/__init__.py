@@ -7,9 +7,6 @@ and again in the middle of a drain.
 
 import json
 import os
-import signal
-import subprocess
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
@@ -25,7 +22,7 @@ from phantomdb.tools.demo.check import Checks
 from phantomdb.tools.demo.sessions import Outcome, connect, outcome
 from phantomdb.tools.demo.trouble import NoRecovery, Writer, check_books, check_sums, transfers
 from phantomdb.tools.demo.wave.chart import Chart
-from phantomdb.tools.processes import STOP_S, Cluster, Deadline, NodeProcess
+from phantomdb.tools.processes import PHANTOMDB, STOP_S, Cluster, Deadline, NodeProcess, Program
 from phantomdb.tools.scaler.local import LocalProvider
 from phantomdb.tools.scaler.provider import Members
 
@@ -45,32 +42,21 @@ _POLICY = {"name": "wave", "metric": "statements", "target": TARGET, "mode": "au
 _POLICY |= {"min_nodes": SMALL, "max_nodes": LARGE, "for_s": 3, "cooldown_s": 2}
 
 
-class _Scaler:
+class _Scaler(Program):
     """The process of `phantomdb scale run`, and the nodes that it starts."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.directory = cluster.directory / "scaled"
-        self._log = cluster.directory / "scale.log"
-        self._command = [sys.executable, "-P", "-m", "phantomdb", "scale", "run"]
-        self._command += ["--provider=local", f"--directory={self.directory}"]
-        self._command += [f"--address={cluster.nodes[0].admin}"]
-        self._process: subprocess.Popen[bytes] | None = None
+        command = [*PHANTOMDB, "scale", "run", "--provider=local", f"--directory={self.directory}"]
+        command += [f"--address={cluster.nodes[0].admin}"]
+        super().__init__(command, cluster.directory / "scale.log")
 
     def restart(self) -> None:
         """Send SIGKILL if it runs, and start it."""
         self.kill()
         # A login from the environment is meant for another cluster.
         environment = {k: it for k, it in os.environ.items() if not k.startswith("PHANTOMDB_")}
-        with self._log.open("ab") as log:
-            self._process = subprocess.Popen(  # noqa: S603 - our own command, no shell
-                self._command, stdout=log, stderr=log, env=environment, process_group=0
-            )
-
-    def kill(self) -> None:
-        """Send SIGKILL, and wait until the process is gone."""
-        if self._process is not None:
-            self._process.send_signal(signal.SIGKILL)
-            self._process.wait()
+        self.start(environment=environment)
 
 
 class _Wave:
