@@ -7,7 +7,8 @@ handler can tell request code, which it may interrupt, from other code.
 This module knows no event loop; the caller supplies the clock.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar, Token
 
 #: The time of a request that names no timeout.
@@ -153,3 +154,17 @@ class Spending:
 
     def __exit__(self, *_error: object) -> None:
         _current.reset(self._token)
+
+
+@contextmanager
+def ungrouped_overruns() -> Iterator[None]:
+    """Raise a plain `OverBudget` if that is all that a nursery's tasks have raised."""
+    try:
+        yield
+    except ExceptionGroup as group:
+        if group.split(OverBudget)[1] is not None:
+            raise
+        first: Exception = group
+        while isinstance(first, ExceptionGroup):
+            first = first.exceptions[0]
+        raise first from None

@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.limits import KEYS_MAX
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.patterns import Matcher, cost_of, matcher
 from phantomdb.server.redis.peers import Peers, Values, integers, strings
 from phantomdb.server.redis.replies import RESP2, RESP3, Push, ReplyError, encode

@@ -28,8 +28,6 @@ PATTERNS_COST_MAX = 65_536
 LEFT_S = 2.0
 #: What a key or an element costs in memory beyond its bytes, for a request's budget.
 ELEMENT_BYTES = 48
-#: The elements that a loop handles before other tasks run: a few milliseconds of work.
-SLICE = 1_024
 
 SCRIPT_BYTES_MAX = 256 << 10
 SCRIPT_MEMORY_BYTES_MAX = 32 << 20

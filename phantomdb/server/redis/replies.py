@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 from phantomdb.base.budget import OverBudget
 from phantomdb.base.errors import PhantomError
-from phantomdb.server.redis.limits import SLICE
+from phantomdb.core.pacing import SLICE
 
 RESP2, RESP3 = 2, 3
 OK = "OK"

@@ -1,7 +1,7 @@
 """Measures a reply before it is encoded, since it may name one large value many times."""
 
 from phantomdb.base.budget import current
-from phantomdb.server.redis.pacing import Slices
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.replies import Reply, split
 
 #: The most bytes that the protocol adds to a string, and about those of a number.

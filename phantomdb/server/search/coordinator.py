@@ -11,12 +11,12 @@ from http import HTTPStatus
 import trio
 
 from phantomdb.base.budget import OverBudget, Spending, charge, current
+from phantomdb.core.pacing import Pacer
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.aggregations.base import Round, reduce_all
 from phantomdb.server.search.errors import SearchError
 from phantomdb.server.search.indexes.catalog import Index
-from phantomdb.server.search.pacing import Pacer
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.query.sorting import Hit

@@ -3,8 +3,8 @@
 import re
 
 from phantomdb.base.budget import charge, current
+from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
-from phantomdb.server.search.pacing import Pacer
 
 #: The reply of a request that has been charged less is encoded in one call.
 _AT_ONCE_BYTES = 4 << 20

@@ -7,10 +7,9 @@ from random import Random
 import pytest
 import trio
 
-from phantomdb.base.budget import Budget, OverBudget, Spending
+from phantomdb.base.budget import Budget, OverBudget, Spending, ungrouped_overruns
 from phantomdb.server.search import values
 from phantomdb.server.search.encoding import encode
-from phantomdb.server.search.pacing import ungrouped_overruns
 from phantomdb.server.search.query.source import SourceFilter
 
 NAMES = ["a", "b", "ab", "a.b", "ba"]

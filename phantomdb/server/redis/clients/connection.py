@@ -4,11 +4,11 @@ import math
 
 import trio
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.clients.logins import OPERATORS
 from phantomdb.server.redis.clients.state import REDIS_VERSION, Client
 from phantomdb.server.redis.commands.arguments import database, integer, syntax_error
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Table, wrong_arity
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import OK, RESP2, RESP3, Reply, ReplyError, Verbatim, shown
 
 TABLE = Table[Client]("connection", NO_KEY)

@@ -1,5 +1,6 @@
 """Runs a connection's commands in order, after the checks that Redis makes before each."""
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.clients import connection, multi, pubsub, server
 from phantomdb.server.redis.clients.connection import NO_AUTH
 from phantomdb.server.redis.clients.jobs import job_of, run_blocking, run_some
@@ -8,7 +9,6 @@ from phantomdb.server.redis.clients.state import Client, Server
 from phantomdb.server.redis.commands.execute import out_of_memory
 from phantomdb.server.redis.commands.table import Args, Command, wrong_arity
 from phantomdb.server.redis.limits import ARGUMENTS_MAX
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import RESP2, Reply, ReplyError, shown
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.lanes import BATCH_MAX

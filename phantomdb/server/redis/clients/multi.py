@@ -10,6 +10,7 @@ from typing import cast
 
 from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.base.errors import PhantomError
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.clients.jobs import job_of, run_alone
 from phantomdb.server.redis.clients.logins import roles_for
 from phantomdb.server.redis.clients.pubsub import NO_MULTI
@@ -18,7 +19,6 @@ from phantomdb.server.redis.commands.arguments import database
 from phantomdb.server.redis.commands.rows import Row
 from phantomdb.server.redis.commands.table import ALL_KEYS, NO_KEY, Args, Command, Table
 from phantomdb.server.redis.limits import QUEUED_BYTES_MAX, QUEUED_MAX, WATCHED_MAX
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import NULL_ARRAY, OK, Reply, ReplyError, from_budget, from_sql
 from phantomdb.server.redis.reply_sizes import charged
 from phantomdb.server.redis.store.keyspace import Databases, Keyspace

@@ -1,10 +1,10 @@
 """The commands of pub/sub."""
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.clients.state import Client
 from phantomdb.server.redis.commands.arguments import check_fields, check_values
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Table
 from phantomdb.server.redis.limits import PATTERNS_COST_MAX, PATTERNS_MAX, SUBSCRIPTIONS_MAX
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.patterns import cost_of, matcher
 from phantomdb.server.redis.replies import Push, Reply, ReplyError, Several, encode
 

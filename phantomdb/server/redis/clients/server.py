@@ -8,12 +8,12 @@ from importlib.metadata import version
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.clients.logins import ADMIN
 from phantomdb.server.redis.clients.state import REDIS_VERSION, Client, Server
 from phantomdb.server.redis.commands.arguments import integer, syntax_error
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Command, Table
 from phantomdb.server.redis.limits import DATABASES, SCRIPT_S_MAX, VALUE_BYTES_MAX
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.patterns import matcher
 from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, Verbatim, shown
 from phantomdb.server.redis.space.settings import PARSERS

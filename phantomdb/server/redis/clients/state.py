@@ -8,13 +8,13 @@ import trio
 from phantomdb.base.budget import Budget
 from phantomdb.base.errors import PhantomError
 from phantomdb.core import Node
+from phantomdb.core.pacing import Turn
 from phantomdb.core.resp import Mode, RespOpened
 from phantomdb.server.redis.broker import Broker
 from phantomdb.server.redis.clients.logins import Login, Logins
 from phantomdb.server.redis.commands.table import Args, Command
 from phantomdb.server.redis.limits import LEFT_S
 from phantomdb.server.redis.maintenance import Maintenance
-from phantomdb.server.redis.pacing import Turn
 from phantomdb.server.redis.replies import RESP2, Reply, from_sql, pieces
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.keyspace import Keyspace, Store

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 
-from phantomdb.server.redis.limits import DATABASES, KEY_BYTES_MAX, SLICE, VALUE_BYTES_MAX
+from phantomdb.core.pacing import SLICE
+from phantomdb.server.redis.limits import DATABASES, KEY_BYTES_MAX, VALUE_BYTES_MAX
 from phantomdb.server.redis.patterns import Matcher, matcher
 from phantomdb.server.redis.replies import ReplyError
 

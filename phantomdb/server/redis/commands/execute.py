@@ -22,7 +22,7 @@ def out_of_memory() -> ReplyError:
 
 async def execute(db: Keyspace, command: Command[Keyspace], words: Args) -> Reply:
     """Return a command's reply, which may be an error. A `PhantomError` ends the transaction."""
-    await db.pacer.pause_if_due()
+    await db.pacer.pause()
     named = command.keys(words)
     bindings = db.store.bindings
     try:

@@ -5,6 +5,7 @@ from hashlib import blake2b
 from typing import TypeVar
 
 from phantomdb.base.world import Random
+from phantomdb.core.pacing import SLICE, Slices
 from phantomdb.server.redis.commands.arguments import (
     CURSOR_BYTES,
     INT_MAX,
@@ -13,8 +14,7 @@ from phantomdb.server.redis.commands.arguments import (
     syntax_error,
 )
 from phantomdb.server.redis.commands.arguments import cursor as parse_cursor
-from phantomdb.server.redis.limits import ELEMENTS_MAX, READ_BYTES_MAX, SLICE
-from phantomdb.server.redis.pacing import Slices
+from phantomdb.server.redis.limits import ELEMENTS_MAX, READ_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.entry import END, Item, Items
 from phantomdb.server.redis.store.keyspace import Keyspace

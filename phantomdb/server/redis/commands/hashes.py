@@ -1,5 +1,6 @@
 """Commands on hashes."""
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands import hashed
 from phantomdb.server.redis.commands.arguments import (
     added,
@@ -11,7 +12,6 @@ from phantomdb.server.redis.commands.arguments import (
 )
 from phantomdb.server.redis.commands.hashed import field_of, fields_of, named
 from phantomdb.server.redis.commands.table import GROW, READ, WRITE, Args, Table, wrong_arity
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import OK, Pairs, Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind

@@ -3,6 +3,7 @@
 from typing import cast
 
 from phantomdb.base.budget import charge
+from phantomdb.core.pacing import SLICE, Slices
 from phantomdb.server.redis.commands.arguments import (
     CURSOR_BYTES,
     INT_MAX,
@@ -24,8 +25,7 @@ from phantomdb.server.redis.commands.table import (
     Args,
     Table,
 )
-from phantomdb.server.redis.limits import KEYS_MAX, SLICE
-from phantomdb.server.redis.pacing import Slices
+from phantomdb.server.redis.limits import KEYS_MAX
 from phantomdb.server.redis.patterns import matcher
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, shown
 from phantomdb.server.redis.store.keyspace import Keyspace

@@ -5,6 +5,7 @@ The blocking commands are here in the form that they have inside MULTI, which do
 
 from collections.abc import Sequence
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import (
     NOT_POSITIVE,
     check_values,
@@ -24,7 +25,6 @@ from phantomdb.server.redis.commands.table import (
     Table,
     wrong_arity,
 )
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import NULL_ARRAY, OK, Reply, ReplyError
 from phantomdb.server.redis.store.entry import POINTS_MAX, Entry
 from phantomdb.server.redis.store.keyspace import Keyspace

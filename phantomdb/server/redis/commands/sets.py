@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands import hashed
 from phantomdb.server.redis.commands.arguments import (
     NOT_POSITIVE,
@@ -20,7 +21,6 @@ from phantomdb.server.redis.commands.table import (
     Args,
     Table,
 )
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import Members, Reply, ReplyError
 from phantomdb.server.redis.store.entry import Item, Items
 from phantomdb.server.redis.store.keyspace import Keyspace

@@ -1,6 +1,7 @@
 """Commands on strings."""
 
 from phantomdb.base.budget import charge
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import (
     INT_MAX,
     INT_MIN,
@@ -21,7 +22,6 @@ from phantomdb.server.redis.commands.table import (
     Table,
     wrong_arity,
 )
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import OK, Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind

@@ -6,14 +6,15 @@ missing row. Commands then change entries in memory, and the changes are written
 
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TypeAlias, cast
 
 from phantomdb.base.budget import charge
 from phantomdb.base.world import Random
+from phantomdb.core.pacing import Pacer, Slices
 from phantomdb.core.resp import kv_id
 from phantomdb.core.sql import Parameter, Statement
 from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
-from phantomdb.server.redis.pacing import Pacer, Slices
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.bindings import Bindings
 from phantomdb.server.redis.store.entry import Entry, Items
@@ -32,6 +33,8 @@ _EFFECTS_AT_ONCE = 128
 _STORED = ("kind", "value", "expires", "version", "generation", "count", "bytes", "head")
 _READ = f"id, {', '.join(_STORED)}, phantom.clock()"
 _OVERWRITE = ", ".join(f"{column} = excluded.{column}" for column in _STORED)
+#: How long the commands of one transaction, which may need no I/O, run without a pause.
+_SLICE_S = 0.02
 
 
 def wrong_type() -> ReplyError:
@@ -127,8 +130,12 @@ class Keyspace:
         self.now_ms = 0
         #: The collections that the running command has opened.
         self._opened: list[Items] = []
-        self.pacer = Pacer()
         self._hidden: set[bytes] = set()
+
+    @cached_property
+    def pacer(self) -> Pacer:
+        """Lets other tasks run between commands. Its first slice starts with the first command."""
+        return Pacer(_SLICE_S)
 
     def __getitem__(self, key: bytes) -> Entry:
         return self.entries[key]

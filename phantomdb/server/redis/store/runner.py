@@ -19,8 +19,8 @@ from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.base.errors import LimitExceeded, PhantomError, UnknownOutcome
 from phantomdb.base.retries import CONFLICT, LOCK_TIMEOUT, backoff
 from phantomdb.core import Node
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.limits import KEY_BYTES_MAX, ScriptOverrun
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import Reply, ReplyError, from_budget, from_sql
 from phantomdb.server.redis.store.entry import Entry
 from phantomdb.server.redis.store.keyspace import Databases, Store

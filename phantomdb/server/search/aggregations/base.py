@@ -12,11 +12,11 @@ from functools import cached_property
 from typing import Any, ClassVar
 
 from phantomdb.base.budget import charge
+from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, illegal
 from phantomdb.server.search.indexes.mapping import Field
-from phantomdb.server.search.pacing import Pacer
 from phantomdb.server.search.query.compiler import ALL, NONE, Compiler
 from phantomdb.server.search.query.sorting import check_has_column
 from phantomdb.server.search.values import Json

@@ -16,12 +16,12 @@ from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.core import Node
+from phantomdb.core.pacing import Pacer
 from phantomdb.core.search import Mapping
 from phantomdb.core.search.routing import shard_of_text
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, no_index
 from phantomdb.server.search.indexes.mapping import Definition
-from phantomdb.server.search.pacing import Pacer
 
 logger = logging.getLogger("phantomdb.search.indexes.catalog")
 

@@ -10,11 +10,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Self
 
+from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.dates import DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, illegal
 from phantomdb.server.search.indexes.mapping import Field
-from phantomdb.server.search.pacing import Pacer
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 

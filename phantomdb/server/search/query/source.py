@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Self
 
+from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
-from phantomdb.server.search.pacing import Pacer
 
 PATTERNS_MAX = 256
 PARAMETERS = ("_source", "_source_includes", "_source_excludes")

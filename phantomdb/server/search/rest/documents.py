@@ -9,12 +9,12 @@ import trio
 
 from phantomdb.base.budget import charge
 from phantomdb.base.errors import PhantomError
+from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal, invalid, translated
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.documents import BATCH_ROWS, Document, Rows, Update, Write
 from phantomdb.server.search.indexes.writer import Writer
-from phantomdb.server.search.pacing import Pacer
 from phantomdb.server.search.query import source
 from phantomdb.server.search.query.source import SourceFilter
 from phantomdb.server.search.rest.calls import OF_WAITING, Call, Router, lines, parse

@@ -14,13 +14,13 @@ from phantomdb.base.budget import (
     current,
 )
 from phantomdb.base.errors import PhantomError
+from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.coordinator import Outdated, Pin, Result
 from phantomdb.server.search.cursors import PointInTime
 from phantomdb.server.search.encoding import encode
 from phantomdb.server.search.errors import SearchError, illegal, invalid, translated
 from phantomdb.server.search.indexes.catalog import Index
-from phantomdb.server.search.pacing import Pacer
 from phantomdb.server.search.query import request
 from phantomdb.server.search.query.request import MERGE_S, TIMEOUT_MAX_S, Search
 from phantomdb.server.search.rest.calls import (

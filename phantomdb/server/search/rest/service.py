@@ -14,11 +14,12 @@ from http import HTTPStatus
 
 import trio
 
-from phantomdb.base.budget import REQUEST_S, Budget, OverBudget, Spending
+from phantomdb.base.budget import REQUEST_S, Budget, OverBudget, Spending, ungrouped_overruns
 from phantomdb.base.errors import PhantomError, UnknownOutcome
 from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
+from phantomdb.core.pacing import Pacer
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.coordinator import Coordinator
@@ -28,7 +29,6 @@ from phantomdb.server.search.errors import SearchError, illegal, translated
 from phantomdb.server.search.indexes.catalog import Catalog
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.sessions import Sessions
-from phantomdb.server.search.pacing import Pacer, ungrouped_overruns
 from phantomdb.server.search.query.source import SourceFilter
 from phantomdb.server.search.rest import cat, cluster, documents, indices, searches
 from phantomdb.server.search.rest.access import Access

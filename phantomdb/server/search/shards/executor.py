@@ -16,12 +16,11 @@ from typing import Any, Protocol
 
 import trio
 
-from phantomdb.base.budget import charge
+from phantomdb.base.budget import charge, ungrouped_overruns
 from phantomdb.base.errors import PhantomError
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, translated
-from phantomdb.server.search.pacing import ungrouped_overruns
 from phantomdb.server.search.shards.peers import Disconnected
 from phantomdb.server.search.values import Json
 

@@ -6,12 +6,12 @@ import operator
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import double, integer, syntax_error
 from phantomdb.server.redis.commands.sets import members_of
 from phantomdb.server.redis.commands.sorted_sets.model import EVERYTHING, Scored, SortedSet, listed
 from phantomdb.server.redis.commands.sorted_sets.ranges import store
 from phantomdb.server.redis.commands.table import GROW, NO_KEY, ONE_KEY, READ, Args, Table
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace, wrong_type
 from phantomdb.server.redis.store.tables import Kind

@@ -2,6 +2,7 @@
 
 import math
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands import hashed
 from phantomdb.server.redis.commands.arguments import (
     NOT_POSITIVE,
@@ -21,7 +22,6 @@ from phantomdb.server.redis.commands.sorted_sets.model import (
     score_of,
 )
 from phantomdb.server.redis.commands.table import GROW, NO_KEY, READ, WRITE, Args, Table
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import NULL_ARRAY, Pairs, Reply, ReplyError, double_text
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind

@@ -8,8 +8,8 @@ before it.
 import struct
 from collections.abc import Iterable, Sequence
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.hashed import field_of, fields_of
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import Pairs, Reply
 from phantomdb.server.redis.store.entry import END
 from phantomdb.server.redis.store.keyspace import Keyspace

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import (
     check_fields,
     double,
@@ -18,7 +19,6 @@ from phantomdb.server.redis.commands.sorted_sets.model import (
     score_field,
 )
 from phantomdb.server.redis.commands.table import GROW, READ, TWO_KEYS, WRITE, Args, Table
-from phantomdb.server.redis.pacing import Slices
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind

@@ -8,12 +8,15 @@ from typing import Generic, Self, TypeVar
 import trio
 
 from phantomdb.base.budget import check_time
-from phantomdb.server.redis.limits import SLICE
 
 _T = TypeVar("_T")
 
+#: The elements that a loop handles before other tasks run: a few milliseconds of work.
+SLICE = 1_024
+#: How long a `Pacer` lets a task compute by default.
+SLICE_S = 0.003
+#: How long all users of a `Turn` together may compute.
 TURN_S = 0.005
-STRETCH_S = 0.02
 
 
 class Slices(Generic[_T]):
@@ -42,19 +45,18 @@ class Slices(Generic[_T]):
 
 
 class Pacer:
-    """Lets other tasks run between the commands of one transaction, which may need no I/O."""
+    """Tracks how long the current task has run without yielding."""
 
-    def __init__(self) -> None:
-        self._due_at: float | None = None
+    def __init__(self, slice_s: float = SLICE_S) -> None:
+        self._slice_s = slice_s
+        self._until = trio.current_time() + slice_s
 
-    async def pause_if_due(self) -> None:
-        """Yield if the last pause was `STRETCH_S` ago. Raises `OverBudget` past the deadline."""
-        if self._due_at is not None and trio.current_time() < self._due_at:
-            return
-        if self._due_at is not None:
+    async def pause(self) -> None:
+        """Yield to other tasks if the slice is used up. Cheap otherwise. Raises `OverBudget`."""
+        if trio.current_time() >= self._until:
             await trio.lowlevel.checkpoint()
             check_time()
-        self._due_at = trio.current_time() + STRETCH_S
+            self._until = trio.current_time() + self._slice_s
 
 
 class Turn:
