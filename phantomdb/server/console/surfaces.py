@@ -3,9 +3,9 @@
 from contextlib import closing
 from itertools import groupby
 
+from phantomdb.core.sql.pool import SUPERUSER, Pool, text_rows
 from phantomdb.server.console.sources import Json, Sources
 from phantomdb.server.redis.space.usage import measure
-from phantomdb.server.redis.store.sessions import Pool, text_rows
 from phantomdb.server.redis.store.tables import Tables
 from phantomdb.server.search import health
 from phantomdb.server.search.indexes.catalog import Catalog
@@ -39,7 +39,7 @@ async def indexes(sources: Sources) -> list[Json]:
 async def cache(sources: Sources) -> Json:
     """Return the usage of each Redis database, and the settings of CONFIG SET."""
     sources.require_quorum()
-    with closing(Pool(sources.node, "")) as pool:
+    with closing(Pool(sources.node, SUPERUSER)) as pool:
         numbers = await Tables(pool).databases()
         settings = await pool.query("SELECT name, value FROM kv.settings") if numbers else None
         return {

@@ -7,12 +7,12 @@ all. During a partition there may be two, which is harmless.
 import trio
 
 from phantomdb.core.resp import Resp
+from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis.peers import Peers, Values, integers, strings
 from phantomdb.server.redis.space.eviction import Evictor
 from phantomdb.server.redis.space.settings import Settings
 from phantomdb.server.redis.space.sweeper import Sweeper
 from phantomdb.server.redis.store.keyspace import Store
-from phantomdb.server.redis.store.sessions import Pool
 from phantomdb.server.redis.store.tables import HASH_BYTES
 
 #: The interval of reports and of eviction while there is a `maxmemory`, and without one.

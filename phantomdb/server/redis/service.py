@@ -19,6 +19,7 @@ from phantomdb.core.resp import (
     RespOpened,
 )
 from phantomdb.core.security import KnownRole
+from phantomdb.core.sql.pool import SUPERUSER, Pool
 from phantomdb.server.redis.broker import Broker
 from phantomdb.server.redis.clients import dispatch
 from phantomdb.server.redis.clients.logins import Logins
@@ -33,7 +34,6 @@ from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.bindings import FILL_S, Bindings, Misses, select_json
 from phantomdb.server.redis.store.keyspace import Store
 from phantomdb.server.redis.store.runner import Runner
-from phantomdb.server.redis.store.sessions import Pool
 from phantomdb.server.redis.store.tables import Tables
 from phantomdb.server.redis.waiters import Waiters
 
@@ -63,7 +63,7 @@ class CacheService:
         self._node = node
         self._nursery: trio.Nursery | None = None
         peers = self.peers = Peers(node.id, linked, node.send_control)
-        pool, waiters, broker = Pool(node, ""), Waiters(peers), Broker(peers, node.resp.push)
+        pool, waiters, broker = Pool(node, SUPERUSER), Waiters(peers), Broker(peers, node.resp.push)
         tables = Tables(pool)
         # Clients may still hold misses from before a restart.
         misses = Misses(trio.current_time() + FILL_S * is_restart)

@@ -76,7 +76,8 @@ def test_request_code_fails_after_six_whole_ticks(timer, inner):
     [
         ("phantomdb.server.search.values", "trio._sync"),
         ("phantomdb.server.search.values", "phantomdb.core.sql", "json"),
-        ("phantomdb.server.redis.store.sessions",),
+        ("phantomdb.server.redis.store.lanes",),
+        ("phantomdb.server.redis.store.runner", "phantomdb.core.sql.pool"),
         ("importlib._bootstrap", "phantomdb.server.search.values"),
     ],
 )

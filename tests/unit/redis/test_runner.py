@@ -25,7 +25,7 @@ class Database:
             self, SimpleNamespace(bindings=bindings, counts=Counts(), random=random)
         )
 
-    async def connect(self, _role):
+    async def connect(self, _role, _timeout_s):
         return self
 
     async def execute(self, _text):

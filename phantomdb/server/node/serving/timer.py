@@ -27,7 +27,6 @@ _REQUEST_CODE = ("phantomdb.server.redis", "phantomdb.server.search")
 _SHARED_CODE = (
     "phantomdb.server.redis.peers",
     "phantomdb.server.redis.store.lanes",
-    "phantomdb.server.redis.store.sessions",
     "phantomdb.server.search.indexes.sessions",
     "phantomdb.server.search.shards.layout",
     "phantomdb.server.search.shards.peers",

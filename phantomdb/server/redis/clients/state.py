@@ -10,6 +10,7 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.core import Node
 from phantomdb.core.pacing import Turn
 from phantomdb.core.resp import Mode, RespOpened
+from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis.broker import Broker
 from phantomdb.server.redis.clients.logins import Login, Logins
 from phantomdb.server.redis.commands.table import Args, Command
@@ -19,7 +20,6 @@ from phantomdb.server.redis.replies import RESP2, Reply, from_sql, pieces
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.keyspace import Keyspace, Store
 from phantomdb.server.redis.store.runner import Key, Runner
-from phantomdb.server.redis.store.sessions import Pool
 from phantomdb.server.redis.store.tables import KEYS_ROLE
 from phantomdb.server.redis.waiters import Waiter, Waiters
 

@@ -4,6 +4,7 @@ from typing import cast
 
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import SLICE, Slices
+from phantomdb.core.sql.pool import integer_rows
 from phantomdb.server.redis.commands.arguments import (
     CURSOR_BYTES,
     INT_MAX,
@@ -29,7 +30,6 @@ from phantomdb.server.redis.limits import KEYS_MAX
 from phantomdb.server.redis.patterns import matcher
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, shown
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.sessions import integer_rows
 from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, Kind
 
 TABLE = Table[Keyspace]("keyspace")

@@ -2,12 +2,12 @@
 
 import re
 
+from phantomdb.core.sql.pool import Pool, byte_rows
 from phantomdb.server.redis.limits import SCRIPT_BYTES_MAX
 from phantomdb.server.redis.peers import Peers
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.scripts.messages import Compile, Done, sha1_of
 from phantomdb.server.redis.scripts.processes import LuaProcesses
-from phantomdb.server.redis.store.sessions import Pool, byte_rows
 from phantomdb.server.redis.store.tables import Tables
 
 #: The scripts that a node keeps in memory.

@@ -9,10 +9,10 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import cast
 
+from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis.space.settings import MemoryLimit
 from phantomdb.server.redis.space.usage import SIZE, measure
 from phantomdb.server.redis.store.keyspace import Store
-from phantomdb.server.redis.store.sessions import Pool
 from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE
 
 #: For row IDs, the milliseconds since their last use and their logarithmic frequency.

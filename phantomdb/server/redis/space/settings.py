@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from phantomdb.server.redis.store.sessions import Pool, text_rows
+from phantomdb.core.sql.pool import Pool, text_rows
 from phantomdb.server.redis.store.tables import Tables, values_list
 
 logger = logging.getLogger("phantomdb.caching.space.settings")

@@ -8,9 +8,9 @@ from typing import cast
 
 import trio
 
+from phantomdb.core.sql.pool import Pool, byte_rows, integer_rows
 from phantomdb.server.redis.space.usage import LAST_ID, SIZE, id_after
 from phantomdb.server.redis.store.keyspace import Counts
-from phantomdb.server.redis.store.sessions import Pool, byte_rows, integer_rows
 
 #: The rows of one statement.
 STEP_ROWS = 2_000

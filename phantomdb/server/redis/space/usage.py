@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from phantomdb.server.redis.store.sessions import Pool, byte_rows, integer_rows
+from phantomdb.core.sql.pool import Pool, byte_rows, integer_rows
 from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, ROW_BYTES
 
 #: A database with up to this many rows is measured exactly. The error beyond is about 1 %.

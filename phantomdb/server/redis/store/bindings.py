@@ -16,8 +16,8 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.core.resp import Binding
+from phantomdb.core.sql.pool import Pool, integer_rows
 from phantomdb.server.redis.store.entry import Entry
-from phantomdb.server.redis.store.sessions import Pool, integer_rows
 
 #: How long a miss is remembered.
 FILL_S = 10.0

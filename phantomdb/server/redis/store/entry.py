@@ -15,9 +15,9 @@ import cbor2
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import SLICE, Slices
 from phantomdb.core.sql import Result, Statement
+from phantomdb.core.sql.pool import byte_rows, integer_rows
 from phantomdb.server.redis.limits import ELEMENT_BYTES, ELEMENTS_MAX, READ_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
-from phantomdb.server.redis.store.sessions import byte_rows, integer_rows
 from phantomdb.server.redis.store.tables import ROW_BYTES, Kind, in_chunks, values_list
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
 

@@ -14,11 +14,11 @@ from phantomdb.base.world import Random
 from phantomdb.core.pacing import Pacer, Slices
 from phantomdb.core.resp import kv_id
 from phantomdb.core.sql import Parameter, Statement
+from phantomdb.core.sql.pool import integer_rows
 from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.bindings import Bindings
 from phantomdb.server.redis.store.entry import Entry, Items
-from phantomdb.server.redis.store.sessions import integer_rows
 from phantomdb.server.redis.store.tables import HASH_BYTES, Kind, Tables, in_chunks, values_list
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
 

@@ -20,12 +20,13 @@ from phantomdb.base.errors import LimitExceeded, PhantomError, UnknownOutcome
 from phantomdb.base.retries import CONFLICT, LOCK_TIMEOUT, backoff
 from phantomdb.core import Node
 from phantomdb.core.pacing import Slices
+from phantomdb.core.sql import SqlSession
+from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis.limits import KEY_BYTES_MAX, ScriptOverrun
 from phantomdb.server.redis.replies import Reply, ReplyError, from_budget, from_sql
 from phantomdb.server.redis.store.entry import Entry
 from phantomdb.server.redis.store.keyspace import Databases, Store
 from phantomdb.server.redis.store.lanes import Lanes
-from phantomdb.server.redis.store.sessions import Pool
 from phantomdb.server.redis.store.tables import shard_of
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction, is_own_fault
 
@@ -109,7 +110,9 @@ class Runner:
 
     def _pool(self, role: str, lock_timeout_ms: int) -> Pool:
         if (role, lock_timeout_ms) not in self._pools:
-            self._pools[role, lock_timeout_ms] = Pool(self._node, role, lock_timeout_ms)
+            self._pools[role, lock_timeout_ms] = Pool(
+                self._node, role, lock_timeout_ms=lock_timeout_ms
+            )
         return self._pools[role, lock_timeout_ms]
 
     async def _settle(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> bool:
@@ -144,7 +147,8 @@ class Runner:
         pauses = backoff(self._store.random)
         while jobs := list(_runnable(jobs)):
             try:
-                await self._attempt(pool, access, jobs)
+                async with pool.session() as session:
+                    await self._attempt(session, access, jobs)
             except _JobStopped:
                 continue
             except Restart as restart:
@@ -160,8 +164,7 @@ class Runner:
             else:
                 return
 
-    async def _attempt(self, pool: Pool, access: Access, jobs: Sequence[Job]) -> None:
-        session = await pool.take()
+    async def _attempt(self, session: SqlSession, access: Access, jobs: Sequence[Job]) -> None:
         transaction = Transaction(session, access)
         spent = [(it.budget, it.budget.charged_bytes, it.budget.reply_bytes) for it in jobs]
         try:
@@ -174,8 +177,6 @@ class Runner:
             if not isinstance(error, UnknownOutcome):
                 await transaction.roll_back()
             raise
-        finally:
-            pool.give_back(session)
 
     async def _run_jobs(self, databases: Databases, jobs: Sequence[Job]) -> None:
         if len(jobs) > 1:

@@ -20,8 +20,8 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.base.retries import WRITE_RACE, SqlStates
 from phantomdb.core.resp import kv_id
 from phantomdb.core.sql import Statement
+from phantomdb.core.sql.pool import Pool, text_rows
 from phantomdb.server.redis.limits import DATABASES
-from phantomdb.server.redis.store.sessions import Pool, text_rows
 
 _T = TypeVar("_T")
 

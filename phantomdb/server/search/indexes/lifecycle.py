@@ -8,11 +8,12 @@ from phantomdb.base.errors import Conflict, PhantomError
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.retries import CONFLICT
 from phantomdb.base.world import Random
+from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal
 from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
-from phantomdb.server.search.indexes.sessions import ATTEMPTS, SUPERUSER, Sessions
+from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
 from phantomdb.server.search.values import Json
 
 #: SQL's names have 63 bytes, and the primary key's name is the table's with one more.

@@ -1,8 +1,6 @@
-"""A pool of internal SQL sessions, by role."""
+"""The search service's SQL sessions: a pool for each role, under one limit."""
 
-from collections import defaultdict
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager
 
 import trio
 
@@ -11,9 +9,8 @@ from phantomdb.base.retries import CONFLICT, backoff
 from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.core.sql import Parameter, Result, SqlSession
+from phantomdb.core.sql.pool import Pool
 
-#: The role that stands for the bootstrap superuser.
-SUPERUSER = ""
 #: The most sessions in use at once. Further statements wait.
 SESSIONS_MAX = 128
 #: The time limit of a statement.
@@ -25,30 +22,26 @@ ATTEMPTS = 20
 
 
 class Sessions:
-    """The pool."""
+    """Lends sessions, and repeats statements that conflict."""
 
     def __init__(self, node: Node, random: Random) -> None:
         self._node = node
         self._random = random
-        self._idle: defaultdict[str, list[tuple[SqlSession, float]]] = defaultdict(list)
+        self._pools: dict[str, Pool] = {}
         self._slots = trio.Semaphore(SESSIONS_MAX)
 
-    @asynccontextmanager
-    async def session(self, role: str) -> AsyncIterator[SqlSession]:
+    def session(self, role: str) -> AbstractAsyncContextManager[SqlSession]:
         """Lend a session. A transaction that is left open is rolled back."""
-        async with self._slots:
-            if idle := self._idle.get(role):
-                session, until = idle.pop()
-            else:
-                session = await self._node.connect(role, STATEMENT_S)
-                until = trio.current_time() + _AGE_S
-            try:
-                yield session
-            finally:
-                if session.in_transaction or session.is_closed or trio.current_time() > until:
-                    session.close()
-                else:
-                    self._idle[role].append((session, until))
+        if role not in self._pools:
+            self._pools[role] = Pool(
+                self._node,
+                role,
+                slots=self._slots,
+                statement_s=STATEMENT_S,
+                lock_timeout_ms=None,
+                age_s=_AGE_S,
+            )
+        return self._pools[role].session()
 
     async def execute(self, role: str, text: str, *parameters: Parameter) -> Result:
         """Run one statement, again if it conflicts. Raises its `PhantomError`."""
@@ -65,11 +58,6 @@ class Sessions:
 
     def close_old(self) -> None:
         """Close the idle sessions that are too old. Call it regularly."""
-        now, before = trio.current_time(), self._idle
-        self._idle = defaultdict(list)
-        for role, idle in before.items():
-            for session, until in idle:
-                if now > until:
-                    session.close()
-                else:
-                    self._idle[role].append((session, until))
+        for pool in self._pools.values():
+            pool.close_old()
+        self._pools = {role: pool for role, pool in self._pools.items() if not pool.is_empty}

@@ -15,12 +15,13 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Pacer
 from phantomdb.core.search import Finding
+from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, translated
 from phantomdb.server.search.indexes.catalog import Catalog, Index
 from phantomdb.server.search.indexes.documents import Rows, Write, batches
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.mapping import Definition
-from phantomdb.server.search.indexes.sessions import SUPERUSER, Sessions
+from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.values import Scalar
 
 #: The largest document. A row has at most 4 MiB.

@@ -15,6 +15,7 @@ import trio
 from phantomdb.base.errors import NoLeader
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
+from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.admin.login import (
     QUORUM_WAIT_S,
     ConnectRights,
@@ -26,7 +27,7 @@ from phantomdb.server.admin.login import (
 )
 from phantomdb.server.search.errors import SearchError
 from phantomdb.server.search.indexes.catalog import Index
-from phantomdb.server.search.indexes.sessions import SUPERUSER, Sessions
+from phantomdb.server.search.indexes.sessions import Sessions
 
 #: For how long a login or a privilege is remembered; and a privilege without a quorum.
 REMEMBERED_S = 10.0
