@@ -1,7 +1,16 @@
 """The only interface to the Rust extension: commands, events, replies and errors.
 
 Data crosses it in batches (bytes, ints and lists of them), never row by row. Errors from the core
-are raised as `PhantomError`. `messages` encodes the control messages that nodes send each other.
+are raised as `PhantomError`.
+
+Four modules serve the services above it:
+
+```text
+messages  encodes the control messages that nodes send each other
+rpc       matches peers' answers to calls
+sql.pool  pools of the node's own SQL sessions
+pacing    splits long computations, so that other tasks run
+```
 """
 
 from phantomdb.core.node import Node, claim

@@ -6,12 +6,12 @@ again until it sends.
 """
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, field
 
 import trio
 
 from phantomdb.core import messages
 from phantomdb.core.messages.cache import CacheAnswer, CacheRequest
+from phantomdb.core.rpc import Calls
 
 Values = list[int | bytes]
 #: Takes the sender and its values. Raises `TypeError` or `ValueError` for invalid ones.
@@ -20,13 +20,6 @@ Handler = Callable[[int, Values], Values | None]
 #: A node that is silent for longer is assumed to have no listener. Each sends once a second.
 SILENT_S = 3.5
 ANSWER_S = 1.0
-
-
-@dataclass(slots=True)
-class _Question:
-    missing: set[int]
-    answers: list[Values] = field(default_factory=list)
-    answered: trio.Event = field(default_factory=trio.Event)
 
 
 class Peers:
@@ -39,8 +32,7 @@ class Peers:
         self._linked = linked
         self._send = send
         self._heard_at: dict[int, float] = {}
-        self._questions: dict[int, _Question] = {}
-        self._token = 0
+        self._calls = Calls[Values](first_token=1)  # Token 0 requests no answer.
         self.handlers: dict[str, Handler] = {}
 
     def serving(self) -> set[int]:
@@ -63,19 +55,12 @@ class Peers:
         """Send a request to all linked nodes, and return the answers that arrive in time."""
         if not self._linked():
             return []
-        self._token += 1
-        token = self._token
-        question = self._questions[token] = _Question(self.serving())
-        try:
-            self.tell(topic, values, token)
-            if question.missing:
-                with trio.move_on_after(ANSWER_S):
-                    await question.answered.wait()
-        finally:
-            del self._questions[token]
-        for peer in sorted(question.missing):
+        with self._calls.start(self.serving()) as call, trio.move_on_after(ANSWER_S):
+            self.tell(topic, values, call.token)
+            await call.wait()
+        for peer in sorted(call.missing):
             self._heard_at.pop(peer, None)
-        return question.answers
+        return list(call.answers.values())
 
     def on_message(self, peer: int, message: CacheRequest | CacheAnswer) -> None:
         """Handle a peer's message. Topics of newer releases get an empty answer."""
@@ -85,11 +70,8 @@ class Peers:
             answer = handler(peer, message.values) if handler else None
             if message.token:
                 self._send(peer, messages.encode(CacheAnswer(message.token, answer or [])))
-        elif question := self._questions.get(message.token):
-            question.answers.append(message.values)
-            question.missing.discard(peer)
-            if not question.missing:
-                question.answered.set()
+        else:
+            self._calls.on_answer(peer, message.token, message.values)
 
 
 def integers(values: Values) -> list[int]:

@@ -6,8 +6,6 @@ Redis key names no table, so a node with an old catalog would store a row's key 
 
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass, field
-from itertools import count
 
 import trio
 
@@ -15,15 +13,10 @@ from phantomdb.base.errors import PhantomError, Remark
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.core import Node, messages
 from phantomdb.core.messages.catalog import CatalogApplied, CatalogMessage, CatalogWanted
+from phantomdb.core.rpc import Calls
 
 #: How long a commit waits for a node that is linked but does not answer.
 WAIT_S = 3.0
-
-
-@dataclass(slots=True)
-class _Round:
-    missing: set[int]
-    answered: trio.Event = field(default_factory=trio.Event)
 
 
 class PrefixBarrier:
@@ -37,30 +30,23 @@ class PrefixBarrier:
         self._nursery = nursery
         self._linked = linked
         #: Tokens never repeat, so that answers meant for an earlier process are ignored.
-        self._tokens = count(node.incarnation << 32)
-        self._rounds: dict[int, _Round] = {}
+        self._calls = Calls[None](first_token=node.incarnation << 32)
 
     async def answer(self, session: int, event: int) -> None:
         """Release a session once all linked nodes have its change; warn of those that are late."""
-        token, round_ = next(self._tokens), _Round(set(self._linked()))
-        self._rounds[token] = round_
-        for peer in sorted(round_.missing):
-            self._node.send_control(peer, messages.encode(CatalogWanted(token)))
-        if round_.missing:
-            with trio.move_on_after(WAIT_S):
-                await round_.answered.wait()
-        del self._rounds[token]
-        late = sorted(round_.missing.intersection(self._linked()))
+        with self._calls.start(self._linked()) as call, trio.move_on_after(WAIT_S):
+            for peer in sorted(call.missing):
+                self._node.send_control(peer, messages.encode(CatalogWanted(call.token)))
+            await call.wait()
+        late = sorted(call.missing.intersection(self._linked()))
         self._node.answer_call(session, event, [], [_warning(peer) for peer in late])
 
     def on_message(self, peer: int, message: CatalogMessage) -> None:
         """Handle a peer's message; nothing here waits."""
         if isinstance(message, CatalogWanted):
             self._nursery.start_soon(self._apply, peer, message.token)
-        elif round_ := self._rounds.get(message.token):
-            round_.missing.discard(peer)
-            if not round_.missing:
-                round_.answered.set()
+        else:
+            self._calls.on_answer(peer, message.token, None)
 
     async def _apply(self, peer: int, token: int) -> None:
         with trio.move_on_after(WAIT_S), suppress(PhantomError):

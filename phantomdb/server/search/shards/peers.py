@@ -6,8 +6,6 @@ message, so a caller must have a deadline. A call fails at once if its link goes
 
 import logging
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
-from itertools import count
 from typing import Any
 
 import trio
@@ -16,6 +14,7 @@ from phantomdb.base.errors import PhantomError, by_sqlstate
 from phantomdb.base.world import Random
 from phantomdb.core import Node, messages
 from phantomdb.core.messages.search import SearchPart
+from phantomdb.core.rpc import Calls
 from phantomdb.server.search import values
 from phantomdb.server.search.values import Json
 
@@ -38,13 +37,6 @@ class Disconnected(PhantomError):
     sqlstate = "08006"
 
 
-@dataclass(slots=True)
-class _Call:
-    peer: int
-    ended: trio.Event = field(default_factory=trio.Event)
-    reply: bytes | None = None
-
-
 class Peers:
     """Makes calls, and serves those of other nodes."""
 
@@ -52,8 +44,7 @@ class Peers:
         self._node = node
         self._connected = connected
         # A reply to an earlier process of this node must not match a new call.
-        self._tokens = count(int.from_bytes(random.randbytes(7)))
-        self._calls: dict[int, _Call] = {}
+        self._calls = Calls[bytes](first_token=int.from_bytes(random.randbytes(7)))
         self._incomplete: dict[int, dict[tuple[int, bool], bytearray]] = {}
         #: The handler of each topic. It may raise `PhantomError`, or return JSON as `bytes`.
         self.handlers: dict[str, Handler] = {}
@@ -69,16 +60,12 @@ class Peers:
             return values.loads(result) if isinstance(result, bytes) else result
         if not self.is_reachable(node):
             raise Disconnected("the node is not connected")
-        token, call = next(self._tokens), _Call(node)
-        self._calls[token] = call
-        try:
-            self._send(node, token, values.dumps([topic, body]), is_reply=False)
-            await call.ended.wait()
-        finally:
-            del self._calls[token]
-        if call.reply is None:
+        with self._calls.start([node]) as call:
+            self._send(node, call.token, values.dumps([topic, body]), is_reply=False)
+            await call.wait()
+        if node not in call.answers:
             raise Disconnected("the node disconnected before it answered")
-        sqlstate, result = values.loads(call.reply)
+        sqlstate, result = values.loads(call.answers[node])
         if sqlstate is not None:
             raise by_sqlstate(sqlstate, result)
         return result
@@ -86,9 +73,7 @@ class Peers:
     def on_link_changed(self, peer: int) -> None:
         """Fail the calls that were sent over a peer's former link."""
         self._incomplete.pop(peer, None)
-        for call in self._calls.values():
-            if call.peer == peer:
-                call.ended.set()
+        self._calls.on_disconnect(peer)
 
     def on_message(self, nursery: trio.Nursery, peer: int, part: SearchPart) -> None:
         """Take a part of a request or a reply."""
@@ -97,9 +82,8 @@ class Peers:
             return
         if not part.is_reply:
             nursery.start_soon(self._serve, peer, part.token, text)
-        elif (call := self._calls.get(part.token)) and call.peer == peer:
-            call.reply = text
-            call.ended.set()
+        else:
+            self._calls.on_answer(peer, part.token, text)
 
     def _assemble(self, peer: int, part: SearchPart) -> bytes | None:
         incomplete, key = self._incomplete.setdefault(peer, {}), (part.token, part.is_reply)
